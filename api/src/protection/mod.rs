@@ -16,7 +16,7 @@ pub use policy::Policy;
 pub(crate) use policy::{grant, items};
 pub use stray::StrayRule;
 
-/// The annotation that makes a function require credentials. Its only value is [`REQUIRED`].
+/// The annotation that makes a function require credentials. Its only stored value is [`REQUIRED`].
 pub const AUTH: &str = "bramble.auth";
 
 /// The value of [`AUTH`].
@@ -30,6 +30,12 @@ pub const ALLOW_FROM: &str = "bramble.allow-from";
 
 /// The annotations that restrict who may call a function.
 pub const ANNOTATIONS: [&str; 3] = [AUTH, ALLOW, ALLOW_FROM];
+
+/// The annotation that limits what a function can connect to.
+pub const EGRESS: &str = crate::access::namespaces::ANNOTATION;
+
+/// The annotations that can outlast a deployment that omits them.
+pub const RULES: [&str; 4] = [AUTH, ALLOW, ALLOW_FROM, EGRESS];
 
 /// The header that tells a protected function who called it.
 pub const CALLER_HEADER: &str = "x-bramble-caller";

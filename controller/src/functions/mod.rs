@@ -13,11 +13,11 @@ mod images;
 mod list;
 pub(crate) mod openfaas;
 mod patch;
-mod rule_expiry;
 mod secrets;
 mod source;
 mod store;
 mod templates;
+mod unclaimed_grants;
 
 use std::sync::Arc;
 
@@ -131,14 +131,14 @@ impl Functions {
         routes
     }
 
-    /// While this controller is the leader, resolves image names, compresses old source code and forgets expired access
-    /// rules. Runs until `stop` is cancelled.
+    /// While this controller is the leader, resolves image names, compresses old source code and withdraws unclaimed
+    /// grants. Runs until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
             crate::leader::run_while_leading(
                 &self.bramble,
                 stop,
-                rule_expiry::RuleExpiry::new(&self.bramble)
+                unclaimed_grants::UnclaimedGrants(&self.bramble)
             ),
             images::resolver::run(&self.bramble, &self.vault, stop),
             crate::leader::run_while_leading(&self.bramble, stop, compression::Compression(&self.bramble)),

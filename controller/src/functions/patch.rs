@@ -1,6 +1,6 @@
 //! Changes some of a function's settings and keeps the rest.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use api::{FunctionSpec, functions::spec::FunctionPatch};
 use axum::{
@@ -77,7 +77,7 @@ async fn change(
                 .get("prefer")
                 .is_some_and(|value| value == "return=representation");
             return Ok(if wants_notes {
-                Json(report(bramble, &state, &full_name)).into_response()
+                Json(report(bramble, &state, &full_name, &BTreeSet::new())).into_response()
             } else {
                 StatusCode::NO_CONTENT.into_response()
             });
@@ -92,8 +92,8 @@ async fn restore_replicas(bramble: &Bramble, user: &str, before: &Function, spec
     let was_reset = spec.scale_min().is_some_and(|min| before.wanted > min);
     if was_reset && !before.scaled_by_load && bounds(spec) == bounds(&before.spec) {
         let action = PlacementAction::scale(spec.name.clone(), before.wanted, "");
-        if let Err(error) = bramble.change(user, action).await {
-            warn!(function = %spec.name, ?error, "failed to restore the number of replicas");
+        if bramble.change(user, action).await.is_err() {
+            warn!("failed to restore the number of replicas of a function");
         }
     }
 }

@@ -40,9 +40,13 @@ impl Bramble {
         let action = {
             let state = self.state();
             permissions::check(&state, user, &action)?;
-            let action = state
-                .retaining_rules(action, || self.all_controllers_have(Release::V0_9))
-                .map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
+            if let Action::Function(
+                FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+            ) = &action
+            {
+                state.check_grants(user, spec).map_err(ApiError::bad_request)?;
+            }
+            let action = state.retaining_rules(action, |release| self.all_controllers_have(release));
             state.adjust_for_quota(action)
         };
         if handouts::affects(&self.state(), &action) {
@@ -118,7 +122,10 @@ impl Bramble {
         let removes_functions = matches!(
             action,
             Action::Function(FunctionAction::RemoveFunction { .. })
-                | Action::Protection(ProtectionAction::RemoveProtectedFunction { .. })
+                | Action::Protection(
+                    ProtectionAction::RemoveProtectedFunction { .. }
+                        | ProtectionAction::RemoveRestrictedFunction { .. }
+                )
                 | Action::Access(AccessAction::RemoveNamespace { .. })
                 | Action::Lesson(LessonAction::EndLesson { .. })
         );

@@ -276,44 +276,6 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
     );
 }
 
-#[test]
-fn redeploying_removes_protection_unless_it_was_set_with_http_patch() {
-    let mut nodes = start_bramble(1, &json!({"bramble.auth": "required"}));
-    let visitor = nodes.visitor(0);
-    for (annotations, expected) in [
-        (json!({}), 200),
-        (json!({"bramble.auth": "required"}), 401),
-        (json!({"colour": "red"}), 401),
-        (json!({"bramble.auth": null}), 200),
-    ] {
-        nodes.change(0, "PATCH", DOOR, &json!({"annotations": annotations}));
-        nodes.change(
-            0,
-            "PUT",
-            "/system/functions",
-            &json!({"service": "door", "image": "bramble/env:latest"}),
-        );
-        nodes.advance(Duration::from_secs(1));
-        assert_eq!(
-            status(&mut nodes, &visitor, CALL_PATHS[0]),
-            expected,
-            "{annotations}"
-        );
-    }
-}
-
-#[test]
-fn protection_set_again_with_http_patch_survives_redeployment() {
-    let rules = json!({"bramble.auth": "required"});
-    let mut nodes = start_bramble(1, &rules);
-    nodes.change(0, "PATCH", DOOR, &json!({"annotations": rules}));
-    let open = json!({"service": "door", "image": "bramble/env:latest"});
-    nodes.change(0, "PUT", "/system/functions", &open);
-    nodes.advance(Duration::from_secs(1));
-    let visitor = nodes.visitor(0);
-    assert_eq!(status(&mut nodes, &visitor, CALL_PATHS[0]), 401);
-}
-
 /// Deploys `door` with further `fields`, and returns the response's status and text.
 fn deploy_door(nodes: &mut Nodes, method: &str, mut fields: Value) -> (u16, String) {
     fields["service"] = json!("door");
@@ -324,29 +286,105 @@ fn deploy_door(nodes: &mut Nodes, method: &str, mut fields: Value) -> (u16, Stri
     (response.status.as_u16(), response.text())
 }
 
+fn rules_of_door(nodes: &mut Nodes) -> Value {
+    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
+    let door = nodes.request_as(&admin, "GET", "/system/function/door", &Value::Null);
+    door.json()["annotations"].take()
+}
+
+fn add_users(nodes: &mut Nodes) {
+    for name in ["anna", "ben"] {
+        let user = json!({"name": name, "password": PASSWORD, "role": "invoker"});
+        nodes.change(0, "POST", "/api/v1/users", &user);
+    }
+}
+
 #[test]
-fn pinned_protection_survives_removal_and_recreation() {
+fn omitted_limit_is_kept_until_an_explicit_value_lifts_it() {
     let mut nodes = start_bramble(1, &json!({}));
-    nodes.change(
-        0,
-        "PATCH",
-        DOOR,
-        &json!({"annotations": {"bramble.auth": "required"}}),
-    );
+    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
+    for (key, limit, lifting) in [
+        ("bramble.auth", "required", "optional"),
+        ("bramble.allow-from", "10.0.0.0/8", "any"),
+        ("bramble.egress", "none", "default"),
+    ] {
+        let (rule, advice) = (
+            json!({"annotations": {key: limit}}),
+            format!("`{key}: {lifting}`"),
+        );
+        for (is_patched, is_replaced) in [(false, false), (true, false), (false, true), (true, true)] {
+            if is_patched {
+                nodes.change(0, "PATCH", DOOR, &rule);
+            } else {
+                assert_eq!(deploy_door(&mut nodes, "PUT", rule.clone()).0, 202);
+            }
+            for (fields, is_kept) in [(json!({}), true), (json!({"annotations": {key: lifting}}), false)] {
+                if is_replaced {
+                    // As `faas-cli deploy --replace` does.
+                    nodes.change(0, "DELETE", "/system/functions", &json!({"functionName": "door"}));
+                }
+                let (code, notes) = deploy_door(&mut nodes, if is_replaced { "POST" } else { "PUT" }, fields);
+                assert_eq!((code, notes.contains(&advice)), (202, is_kept), "{notes}");
+                let rules = rules_of_door(&mut nodes);
+                assert_eq!(rules[key].as_str(), is_kept.then_some(limit), "{rules}");
+            }
+        }
+        let activity = nodes.request_as(&admin, "GET", "/api/v1/activity?limit=400", &Value::Null);
+        assert!(activity.text().contains(&advice), "{}", activity.text());
+    }
+}
+
+#[test]
+fn removed_function_is_still_protected_when_it_returns_much_later() {
+    let mut nodes = start_bramble(1, &json!({"bramble.auth": "required"}));
+    nodes.change(0, "DELETE", "/system/functions", &json!({"functionName": "door"}));
+    nodes.advance(Duration::from_mins(11));
+    let (_, notes) = deploy_door(&mut nodes, "POST", json!({"labels": {}, "annotations": {}}));
+    assert!(notes.contains("keeps the rules"), "{notes}");
     let visitor = nodes.visitor(0);
-    for seconds in [0, 12] {
-        // These are the requests of `faas-cli deploy --replace`.
-        nodes.change(0, "DELETE", "/system/functions", &json!({"functionName": "door"}));
-        nodes.advance(Duration::from_secs(seconds));
-        let (_, notes) = deploy_door(&mut nodes, "POST", json!({"labels": {}, "annotations": {}}));
-        assert!(notes.contains("keeps the rules"), "{notes}");
-        assert_eq!(status(&mut nodes, &visitor, CALL_PATHS[0]), 401);
+    assert_eq!(status(&mut nodes, &visitor, CALL_PATHS[0]), 401);
+}
+
+#[test]
+fn withdrawing_the_last_grant_leaves_the_function_protected() {
+    let mut nodes = start_bramble(1, &json!({}));
+    add_users(&mut nodes);
+    let grant = |value: Value| json!({"annotations": {"bramble.allow": value}});
+    let closed = json!({"bramble.auth": "required"});
+    deploy_door(&mut nodes, "PUT", grant(json!("user:anna")));
+    nodes.change(0, "PATCH", DOOR, &grant(Value::Null));
+    assert_eq!(rules_of_door(&mut nodes), closed);
+
+    deploy_door(&mut nodes, "PUT", grant(json!("user:anna")));
+    deploy_door(&mut nodes, "PUT", json!({}));
+    assert_eq!(rules_of_door(&mut nodes), closed);
+
+    // No deployment listed this grant, so none withdraws it by leaving it out.
+    nodes.change(0, "PATCH", DOOR, &grant(json!("user:ben")));
+    let (_, notes) = deploy_door(&mut nodes, "PUT", json!({}));
+    assert!(notes.contains("`bramble.allow: none`"), "{notes}");
+    assert_eq!(rules_of_door(&mut nodes)["bramble.allow"], "user:ben");
+    deploy_door(&mut nodes, "PUT", grant(json!("none")));
+    assert_eq!(rules_of_door(&mut nodes), closed);
+
+    for annotations in [
+        json!({"bramble.allow": "user:nobody"}),
+        json!({"bramble.allow": "user:ben", "bramble.auth": "optional"}),
+    ] {
+        let (code, text) = deploy_door(&mut nodes, "PUT", json!({"annotations": annotations}));
+        assert!(code == 400 && text.contains("bramble.allow"), "{text}");
     }
 }
 
 #[test]
 fn deployment_refuses_stray_rules_and_reports_changes_of_access() {
-    let mut nodes = start_bramble(1, &json!({"bramble.allow": "user:anna"}));
+    let mut nodes = start_bramble(1, &json!({}));
+    add_users(&mut nodes);
+    deploy_door(
+        &mut nodes,
+        "PUT",
+        json!({"annotations": {"bramble.allow": "user:anna"}}),
+    );
     for fields in [
         json!({"labels": {"bramble.auth": "required"}}),
         json!({"envVars": {"bramble.allow": "user:anna"}}),
@@ -364,10 +402,10 @@ fn deployment_refuses_stray_rules_and_reports_changes_of_access() {
             "deployers, user:anna, user:ben.",
         ),
         (
-            json!({"bramble.allow-from": "10.0.0.0/8"}),
+            json!({"bramble.auth": "optional", "bramble.allow-from": "10.0.0.0/8"}),
             "anyone (only from 10.0.0.0/8)",
         ),
-        (json!({}), "no longer protected"),
+        (json!({"bramble.allow-from": "any"}), "no longer protected"),
         (json!({"bramble.author": "Anna"}), "bramble.author is unknown"),
     ] {
         let (status, text) = deploy_door(&mut nodes, "PUT", json!({"annotations": annotations}));

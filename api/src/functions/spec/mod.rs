@@ -7,6 +7,7 @@ mod error;
 mod patch;
 mod probe;
 mod protection;
+mod rules;
 mod settings;
 mod timeouts;
 mod triggers;
@@ -134,9 +135,16 @@ pub struct FunctionSpec {
     /// deployed before version 0.7, so that updating Bramble does not start schedules that never ran.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standalone_schedule: bool,
-    /// The keys of the access-control annotations that survive a redeployment, unless it gives them new values.
+    /// Whether the image must come from its registry, because a user who is limited to namespaces chose it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub registry_only: bool,
+    /// The keys of the rules that were set in the function's settings rather than by a deployment. Such grants survive
+    /// a deployment, and all such rules survive a new hand-out.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pinned: BTreeSet<String>,
+    /// The keys of the rules that a deployment lifts with an explicit value. Always empty in a deployed function.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lifted: BTreeSet<String>,
     /// The events that trigger the function. Empty for functions deployed before version 0.8, even if their annotations
     /// list events.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -232,9 +240,12 @@ impl FunctionSpec {
             secrets: secrets(deployment)?,
             read_only_root: deployment.read_only_root_filesystem,
             standalone_schedule: false,
+            registry_only: false,
             pinned: BTreeSet::new(),
+            lifted: BTreeSet::new(),
             events: BTreeSet::new(),
         };
+        spec.lift_rules()?;
         spec.check_amounts()?;
         Probe::check(&spec.annotations)?;
         spec.devices_annotation()

@@ -77,7 +77,12 @@ impl FunctionPatch {
 
     /// Whether the patch sets or removes the schedule.
     pub fn changes_schedule(&self) -> bool {
-        self.annotations.contains_key(schedule::ANNOTATION)
+        self.changes_annotation(schedule::ANNOTATION)
+    }
+
+    /// Whether the patch sets or removes the annotation `key`.
+    pub(super) fn changes_annotation(&self, key: &str) -> bool {
+        self.annotations.contains_key(key)
     }
 }
 

@@ -1,11 +1,8 @@
-//! Edits the annotations that restrict who may call a function.
-//!
-//! A deployment normally replaces all annotations. Access annotations that were set in another way, such as by a patch,
-//! are *pinned*: they survive deployments. Otherwise, deploying an unchanged stack file would remove the protection.
+//! Reads and edits the annotations that restrict who may call a function.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::{FunctionPatch, FunctionSpec, SpecError};
+use super::{FunctionSpec, SpecError};
 use crate::protection::{
     ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, StrayRule, grant, items,
 };
@@ -15,6 +12,11 @@ impl FunctionSpec {
     /// considered.
     pub fn is_protected(&self) -> bool {
         ANNOTATIONS.iter().any(|key| self.annotations.contains_key(*key))
+    }
+
+    /// Whether the function's own annotations require credentials.
+    pub(super) fn requires_auth(&self) -> bool {
+        self.annotations.contains_key(AUTH) || self.annotations.contains_key(ALLOW)
     }
 
     /// Returns the function's access policy, or `None` if anyone may call it. An annotation may be invalid, because
@@ -27,7 +29,7 @@ impl FunctionSpec {
         let list = |key: &str| self.annotations.get(key).map(|text| items(text));
 
         Some(Policy {
-            allows_anonymous: !namespace_requires_auth && list(AUTH).is_none() && list(ALLOW).is_none(),
+            allows_anonymous: !namespace_requires_auth && !self.requires_auth(),
             grants: self
                 .grants()
                 .chain([Identity::function(&self.name).name])
@@ -56,29 +58,6 @@ impl FunctionSpec {
         new.map_or(Ok(()), |rule| Err(SpecError::StrayRule(Box::new(rule))))
     }
 
-    /// Returns a spec with only this function's name and access rules.
-    #[must_use]
-    pub fn only_rules(&self) -> Self {
-        let mut annotations = self.annotations.clone();
-        annotations.retain(|key, _| ANNOTATIONS.contains(&key.as_str()));
-        Self {
-            name: self.name.clone(),
-            annotations,
-            pinned: self.pinned.clone(),
-            image: String::new(),
-            process: None,
-            env: BTreeMap::new(),
-            labels: BTreeMap::new(),
-            constraints: Vec::new(),
-            limits: None,
-            requests: None,
-            secrets: BTreeSet::new(),
-            read_only_root: false,
-            standalone_schedule: false,
-            events: BTreeSet::new(),
-        }
-    }
-
     /// Makes the function require credentials.
     pub fn require_auth(&mut self) {
         if self
@@ -87,39 +66,6 @@ impl FunctionSpec {
             .is_none()
         {
             self.pinned.insert(AUTH.to_owned());
-        }
-    }
-
-    /// Pins the access annotations that `patch` sets, even if their values do not change, so that they survive
-    /// redeployment. Annotations that were pinned in `before` stay pinned.
-    pub fn pin_changes(&mut self, before: &Self, patch: &FunctionPatch) {
-        let mut bare = before.clone();
-        bare.annotations.clear();
-        let patched = patch.apply(&bare).annotations.unwrap_or_default();
-        for key in ANNOTATIONS {
-            if self.annotations.contains_key(key)
-                && (patched.contains_key(key) || before.pinned.contains(key))
-            {
-                self.pinned.insert(key.to_owned());
-            }
-        }
-    }
-
-    /// Copies the pinned annotations from the previous spec, `before`, unless this deployment gives them other values.
-    pub fn keep_pinned(&mut self, before: &Self) {
-        for (key, value) in before
-            .annotations
-            .iter()
-            .filter(|(key, _)| before.pinned.contains(*key))
-        {
-            if *self
-                .annotations
-                .entry(key.clone())
-                .or_insert_with(|| value.clone())
-                == *value
-            {
-                self.pinned.insert(key.clone());
-            }
         }
     }
 

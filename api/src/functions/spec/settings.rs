@@ -107,7 +107,7 @@ impl Format {
             ),
             Self::Required => message!(
                 "spec.expected-required",
-                "`required`, or omitted for a function that anyone can call"
+                "`required`, or `optional` for a function that anyone can call"
             ),
             Self::Callers => message!(
                 "spec.expected-callers",

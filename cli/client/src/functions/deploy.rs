@@ -88,7 +88,7 @@ pub(crate) struct DeployFlags {
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     update: bool,
 
-    /// If the function already exists, replace it; its access rules and stored data are kept
+    /// If the function already exists, replace it; its access rules, network limit and stored data are kept
     #[arg(long, value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     replace: bool,
 
@@ -280,8 +280,8 @@ async fn remove_for_replacement(api: &Api, name: &FunctionName, out: &Out) -> Re
         ));
         return Ok(false);
     }
-    // A leader before version 0.9 would discard the access rules.
-    if api::protection::ANNOTATIONS
+    // A leader before version 0.11 would discard some of the rules.
+    if api::protection::RULES
         .iter()
         .any(|key| function.status.annotations.contains_key(*key))
     {

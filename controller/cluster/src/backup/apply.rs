@@ -91,7 +91,7 @@ impl Change<'_> {
     fn add_function(&mut self, mut saved: SavedFunction) -> Result<(), Refusal> {
         let name = saved.spec.name.clone();
         self.check_namespace(name.namespace())?;
-        self.state.retained.pass_on(&mut saved.spec);
+        self.state.pass_on_rules(&mut saved.spec);
         self.state.retained.forget_function(&name);
         // A restore leaves an existing namespace unchanged, so protect the function itself if its namespace is
         // unprotected.

@@ -23,7 +23,10 @@ impl Change<'_> {
         let name = spec.name.clone();
         let is_new = self.state.function(&name).is_none();
         if is_new {
-            self.state.retained.pass_on(&mut spec);
+            self.state.pass_on_rules(&mut spec);
+        }
+        if !spec.lifted.is_empty() {
+            Arc::make_mut(&mut spec).lifted.clear();
         }
         self.check_egress(&spec)?;
         let secret = |secret: &String| SecretName::new(name.namespace(), secret);

@@ -23,6 +23,7 @@ pub(crate) fn spec_release(spec: &FunctionSpec) -> Release {
     Release::newest([
         Release::V0_7.when(spec.standalone_schedule),
         Release::V0_8.when(spec.is_protected() || !spec.events.is_empty()),
+        Release::V0_11.when(!spec.lifted.is_empty() || spec.registry_only),
     ])
 }
 

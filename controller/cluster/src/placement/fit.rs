@@ -161,6 +161,7 @@ impl Trial<'_> {
             expect: Expect::Any,
         });
         permissions::check(&self.state, self.user, &action).map_err(|denied| denied.message())?;
+        self.state.check_grants(self.user, spec)?;
         let replicas = self.state.replicas_when_deployed(spec);
         if self.state.quota_violation(spec, replicas).is_some()
             && self.state.lasting_quota_violation(spec, replicas).is_none()

@@ -2,9 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, Message, message, protection::Policy};
+use api::{
+    FunctionName, FunctionSpec, Message, message,
+    protection::{ALLOW, ALLOW_FROM, AUTH, EGRESS, Policy},
+};
 
 use crate::state::apply::Change;
+
+/// The length at which a notice cuts a list of addresses short.
+const MAX_QUOTED_BYTES: usize = 100;
 
 impl Change<'_> {
     /// Records an event and notifies the nodes if the access rules of the function `name` differ from `before`.
@@ -22,6 +28,15 @@ impl Change<'_> {
         };
         self.record(Some(name.clone()), None, text);
         self.resend(|function| function == name);
+    }
+
+    /// Records that a deployment of `name` left out the rules in `kept`.
+    pub(super) fn note_kept_rules(&mut self, name: &FunctionName, kept: &BTreeSet<String>) {
+        let function = self.state.function(name);
+        let notes = function.map_or_default(|function| kept_notes(&function.spec, kept));
+        for note in notes {
+            self.record(Some(name.clone()), None, note);
+        }
     }
 
     /// Announces the rules of a function that did not exist. `last` holds the rules of its removed predecessor.
@@ -59,17 +74,21 @@ impl Change<'_> {
     /// not inherit it.
     pub(crate) fn revoke_removed(&mut self, before: &BTreeSet<String>) {
         let removed = before - &self.state.grantees();
-        if removed.is_empty() {
-            return;
+        if !removed.is_empty() {
+            self.revoke_grants(&removed);
         }
+    }
+
+    /// Removes the grants to the `removed` callers from all rules.
+    pub(super) fn revoke_grants(&mut self, removed: &BTreeSet<String>) {
         for rules in self.state.retained.functions.values_mut() {
-            let revoked = revoked_grants(&rules.spec, &removed);
+            let revoked = revoked_grants(&rules.spec, removed);
             if !revoked.is_empty() {
                 Arc::make_mut(&mut rules.spec).revoke(&revoked);
             }
         }
         for (name, mut function) in self.state.functions.clone() {
-            let revoked = revoked_grants(&function.spec, &removed);
+            let revoked = revoked_grants(&function.spec, removed);
             if !revoked.is_empty() {
                 let policy = self.state.policy(&name);
                 Arc::make_mut(&mut Arc::make_mut(&mut function).spec).revoke(&revoked);
@@ -102,6 +121,46 @@ pub(crate) fn opened(name: &FunctionName) -> Message {
         "{name} is no longer protected, so anyone on the network can call it.",
         name
     )
+}
+
+/// Returns a notice for each rule in `kept`, which the deployment of `spec` left out. It explains how to lift the rule.
+pub(crate) fn kept_notes(spec: &FunctionSpec, kept: &BTreeSet<String>) -> Vec<Message> {
+    let name = &spec.name;
+    let mut notes = Vec::new();
+    if kept.contains(AUTH) {
+        notes.push(message!(
+            "functions.kept-auth",
+            "{name} stays protected, although the deployment left that out. To open it, run `bramble unprotect {name}` or deploy it with the annotation `bramble.auth: optional`.",
+            name
+        ));
+    }
+    if kept.contains(ALLOW) {
+        notes.push(message!(
+            "functions.kept-grants",
+            "{name} keeps the grants from its settings. To withdraw them, deploy it with the annotation `bramble.allow: none`.",
+            name
+        ));
+    }
+    if kept.contains(ALLOW_FROM) {
+        notes.push(message!(
+            "functions.kept-networks",
+            "{name} keeps its limit on callers' addresses, although the deployment left that out. To lift it, deploy it with the annotation `bramble.allow-from: any`.",
+            name
+        ));
+    }
+    if let Some(egress) = spec.egress().filter(|_| kept.contains(EGRESS)) {
+        let mut egress = egress.to_string();
+        if egress.len() > MAX_QUOTED_BYTES {
+            egress.replace_range(MAX_QUOTED_BYTES.., "…");
+        }
+        notes.push(message!(
+            "functions.kept-egress",
+            "{name} keeps its limit on network access (`{egress}`), although the deployment left that out. To lift it, deploy it with the annotation `bramble.egress: default`.",
+            name,
+            egress
+        ));
+    }
+    notes
 }
 
 /// Returns the grants that `spec` loses with the `removed` callers.

@@ -3,6 +3,7 @@
 
 mod action;
 mod apply;
+mod grants;
 mod retained;
 #[cfg(test)]
 mod tests;
@@ -24,8 +25,8 @@ use crate::{
 };
 
 pub use action::ProtectionAction;
+pub(crate) use apply::kept_notes;
 pub(crate) use apply::opened;
-pub use retained::Expiry;
 pub(crate) use retained::Retained;
 
 impl State {
@@ -48,13 +49,23 @@ impl State {
             .call_policy(self.requires_auth(function.namespace()))
     }
 
-    /// Like [`Self::policy`], but also knows the rules of a function that was removed recently.
+    /// Like [`Self::policy`], but also knows the rules of a function that was removed.
     pub(crate) fn last_policy(&self, function: &FunctionName) -> Option<Policy> {
-        let current = self.function(function).map(|function| &function.spec);
-        let removed = self.retained.functions.get(function).map(|rules| &rules.spec);
-        current
-            .or(removed)?
+        self.last_rules(function)?
             .call_policy(self.requires_auth(function.namespace()))
+    }
+
+    /// Returns the spec of `function`, or the rules that it had when it was removed.
+    fn last_rules(&self, function: &FunctionName) -> Option<&FunctionSpec> {
+        let current = self.function(function).map(|function| &*function.spec);
+        current.or_else(|| self.retained.functions.get(function).map(|rules| &*rules.spec))
+    }
+
+    /// Adds the rules that a deployment of `spec` leaves out, and returns their keys.
+    pub fn keep_rules(&self, spec: &mut FunctionSpec) -> BTreeSet<String> {
+        let namespace = self.namespace(spec.name.namespace());
+        let found = self.last_rules(&spec.name).zip(namespace);
+        found.map_or_default(|(before, namespace)| spec.keep_rules(before, &namespace.egress))
     }
 
     /// Returns the spec for a copy of `original`. The copy has the original's access restrictions. If it replaces an

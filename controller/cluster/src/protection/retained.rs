@@ -1,15 +1,17 @@
-//! Retains access rules while their function or token is being replaced.
+//! Retains rules after their function or token is gone.
 //!
-//! `faas-cli deploy --replace` removes a function and creates it again, and a password change revokes tokens before
-//! their user can create new ones.
+//! The next function with a removed function's name inherits its rules, as `faas-cli deploy --replace` needs. A password
+//! change revokes tokens before their user can create new ones.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
-    time::Duration,
 };
 
-use api::{FunctionName, FunctionSpec, Message, Revision, message, protection::Identity};
+use api::{
+    FunctionName, FunctionSpec, Revision, message,
+    protection::{ANNOTATIONS, Identity, RULES},
+};
 use serde::{Deserialize, Serialize};
 
 use super::ProtectionAction;
@@ -19,12 +21,14 @@ use crate::{
         shares::{Resource, settings_bytes, share},
         users::User,
     },
-    state::{State, apply::Change, command::Expect, outcome::Refusal},
-    time::Moment,
+    state::{State, apply::Change, command::Expect, outcome::Refusal, versions::Release},
 };
 
-/// How long a function's rules outlive its removal.
-const RETENTION: Duration = Duration::from_mins(10);
+/// The room for the rules of all removed functions. Most count as 1 KiB.
+const MAX_BYTES: u64 = 4 << 20;
+
+/// A namespace's removed functions may use its share for settings, divided by this number.
+const SHARE_DIVISOR: u64 = 16;
 
 /// The rules whose function or token is expected to return.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -40,8 +44,11 @@ pub(crate) struct Retained {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct RemovedRules {
     pub(super) removed: Revision,
-    /// A spec with only the rules. Those that are not pinned serve to report a change in who can call.
+    /// A spec with only the rules.
     pub(super) spec: Arc<FunctionSpec>,
+    /// Whether `apply` passes on all limits. For a removal that release 0.10 can read, it passes on only pinned rules.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_complete: bool,
 }
 
 impl Retained {
@@ -49,11 +56,12 @@ impl Retained {
         self.functions.is_empty() && self.tokens.is_empty()
     }
 
-    /// Adds the pinned rules of a removed function with the same name to `spec`.
-    pub(crate) fn pass_on(&self, spec: &mut Arc<FunctionSpec>) {
-        if let Some(rules) = self.functions.get(&spec.name) {
-            Arc::make_mut(spec).keep_pinned(&rules.spec);
-        }
+    /// Returns the first release that can hold these rules.
+    pub(crate) fn release(&self) -> Release {
+        Release::newest([
+            Release::V0_9.when(!self.is_empty()),
+            Release::V0_11.when(self.functions.values().any(|rules| rules.is_complete)),
+        ])
     }
 
     pub(crate) fn forget_function(&mut self, name: &FunctionName) {
@@ -78,35 +86,44 @@ fn token_caller(user: &str, name: &str) -> String {
 }
 
 impl State {
-    /// Replaces an action that would discard access rules with one that retains them. `is_supported` reports whether
-    /// all controllers can read such an action. Pinned rules are never discarded, so that their function's removal has
-    /// to wait for the controllers' update.
-    ///
-    /// # Errors
-    /// Fails if the namespace has no room for more pinned rules.
-    pub fn retaining_rules(
-        &self,
-        action: Action,
-        is_supported: impl Fn() -> bool,
-    ) -> Result<Action, Message> {
-        match &action {
+    /// Adds the rules of a removed function with the same name to the new function `spec`.
+    pub(crate) fn pass_on_rules(&self, spec: &mut Arc<FunctionSpec>) {
+        let Some(rules) = self.retained.functions.get(&spec.name) else {
+            return;
+        };
+        if rules.is_complete || !spec.lifted.is_empty() {
+            self.keep_rules(Arc::make_mut(spec));
+        } else {
+            Arc::make_mut(spec).keep_pinned(&rules.spec);
+        }
+    }
+
+    /// Replaces an action that would discard rules with one that retains them. `is_supported` reports whether all
+    /// controllers run a release. Rules are not discarded for the sake of older controllers, so a removal may have to
+    /// wait for their update.
+    pub fn retaining_rules(&self, mut action: Action, is_supported: impl Fn(Release) -> bool) -> Action {
+        match &mut action {
             Action::Function(FunctionAction::RemoveFunction { name }) => {
-                let Some(function) = self
-                    .function(name)
-                    .filter(|function| function.spec.is_protected())
-                else {
-                    return Ok(action);
-                };
-                let is_pinned = !function.spec.pinned.is_empty();
-                if self.can_retain_more(name.namespace()) && (is_pinned || is_supported()) {
-                    return Ok(ProtectionAction::RemoveProtectedFunction { name: name.clone() }.into());
+                let function = self.function(name).filter(|function| function.spec.has_rules());
+                if let Some(function) = function {
+                    let (name, forget) = (name.clone(), self.displaced_rules(&function.spec));
+                    if function.spec.egress().is_some() || is_supported(Release::V0_11) {
+                        return ProtectionAction::RemoveRestrictedFunction { name, forget }.into();
+                    }
+                    if forget.is_empty() {
+                        return ProtectionAction::RemoveProtectedFunction { name }.into();
+                    }
                 }
-                if is_pinned {
-                    return Err(message!(
-                        "functions.too-many-removed",
-                        "too many protected functions were removed from namespace {namespace} recently: try again in ten minutes",
-                        namespace = name.namespace()
-                    ));
+            }
+            Action::Function(
+                FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+            ) => {
+                // Release 0.10 cannot read `lifted`, which is needed only to keep `apply` from passing rules on.
+                let removed = self.retained.functions.get(&spec.name);
+                let inherits = self.function(&spec.name).is_none()
+                    && removed.is_some_and(|rules| rules.is_complete || !rules.spec.pinned.is_empty());
+                if !inherits && !spec.lifted.is_empty() {
+                    Arc::make_mut(spec).lifted.clear();
                 }
             }
             Action::Access(AccessAction::SaveUser {
@@ -118,22 +135,40 @@ impl State {
                     .users
                     .get(name)
                     .is_some_and(|old| old.password_hash != user.password_hash);
-                if is_new && !self.granted_tokens(name).is_empty() && is_supported() {
+                if is_new && !self.granted_tokens(name).is_empty() && is_supported(Release::V0_9) {
                     let (name, user) = (name.clone(), user.clone());
-                    return Ok(ProtectionAction::ChangePassword { name, user }.into());
+                    return ProtectionAction::ChangePassword { name, user }.into();
                 }
             }
             _ => {}
         }
-        Ok(action)
+        action
     }
 
-    /// Retained rules may take as much room as the namespace's settings, so all of its functions can be removed at once.
-    fn can_retain_more(&self, namespace: &str) -> bool {
-        let all = self.retained.functions.iter();
-        let own = all.filter(|(name, _)| name.namespace() == namespace);
-        own.map(|(_, rules)| settings_bytes(&rules.spec)).sum::<u64>()
-            <= share(self, namespace, Resource::Settings)
+    /// Returns the removed functions whose rules must make room for those of `spec`. A namespace loses its oldest ones
+    /// if it exceeds its share, or if it uses the most when all room is taken.
+    fn displaced_rules(&self, spec: &FunctionSpec) -> Vec<FunctionName> {
+        let mut by_age = Vec::from_iter(&self.retained.functions);
+        by_age.sort_by_key(|(_, rules)| rules.removed);
+        let mut usage = BTreeMap::<&str, Usage<'_>>::new();
+        for (name, rules) in by_age.into_iter().filter(|(name, _)| **name != spec.name) {
+            let usage = usage.entry(name.namespace()).or_default();
+            usage.bytes += settings_bytes(&rules.spec);
+            usage.oldest_first.push_back(&rules.spec);
+        }
+        let namespace = spec.name.namespace();
+        let room = (share(self, namespace, Resource::Settings) / SHARE_DIVISOR)
+            .saturating_sub(settings_bytes(&spec.only_rules(&RULES)));
+        let mut displaced = Vec::new();
+        while let Some(own) = usage.get_mut(namespace).filter(|own| own.bytes > room) {
+            displaced.extend(own.remove_oldest());
+        }
+        // The new rules do not count here, so that large ones cannot displace those of other namespaces.
+        while usage.values().map(|usage| usage.bytes).sum::<u64>() >= MAX_BYTES {
+            let largest = usage.values_mut().max_by_key(|usage| usage.bytes);
+            displaced.extend(largest.and_then(Usage::remove_oldest));
+        }
+        displaced
     }
 
     /// Returns the caller names of the user's tokens that have a grant.
@@ -145,11 +180,51 @@ impl State {
     }
 }
 
+/// The retained rules of one namespace.
+#[derive(Default)]
+struct Usage<'a> {
+    bytes: u64,
+    oldest_first: VecDeque<&'a FunctionSpec>,
+}
+
+impl Usage<'_> {
+    fn remove_oldest(&mut self) -> Option<FunctionName> {
+        let oldest = self.oldest_first.pop_front()?;
+        self.bytes -= settings_bytes(oldest);
+        Some(oldest.name.clone())
+    }
+}
+
 impl Change<'_> {
-    pub(super) fn remove_protected_function(&mut self, name: FunctionName) -> Result<(), Refusal> {
+    pub(super) fn remove_restricted_function(
+        &mut self,
+        name: FunctionName,
+        forget: &[FunctionName],
+    ) -> Result<(), Refusal> {
+        self.remove_retaining_rules(name, true)?;
+        for name in forget {
+            if self.state.retained.functions.remove(name).is_some() {
+                let text = message!(
+                    "functions.rules-forgotten",
+                    "The rules of the removed function {name} were forgotten to make room for newer ones.",
+                    name
+                );
+                self.record(Some(name.clone()), None, text);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_retaining_rules(
+        &mut self,
+        name: FunctionName,
+        is_complete: bool,
+    ) -> Result<(), Refusal> {
+        let keys: &[&str] = if is_complete { &RULES } else { &ANNOTATIONS };
         let rules = self.state.function(&name).map(|function| RemovedRules {
             removed: Revision(self.revision),
-            spec: Arc::new(function.spec.only_rules()),
+            spec: Arc::new(function.spec.only_rules(keys)),
+            is_complete,
         });
         self.remove_function(&name)?;
         self.state
@@ -168,28 +243,6 @@ impl Change<'_> {
             .tokens
             .extend(tokens.into_iter().zip(std::iter::repeat(name)));
         Ok(())
-    }
-}
-
-/// Decides when the rules of removed functions expire. It uses the leader's monotonic clock, so setting the time
-/// expires nothing, and a new leader starts the wait again.
-#[derive(Debug, Default)]
-pub struct Expiry {
-    first_seen: BTreeMap<Revision, Moment>,
-}
-
-impl Expiry {
-    /// Returns the action that forgets the expired rules, if there are any.
-    pub fn next(&mut self, state: &State, now: Moment) -> Option<ProtectionAction> {
-        let removals = state.retained.functions.values().map(|rules| rules.removed);
-        self.first_seen = removals
-            .map(|removal| (removal, self.first_seen.get(&removal).copied().unwrap_or(now)))
-            .collect();
-        let (up_to, _) = self
-            .first_seen
-            .iter()
-            .rfind(|(_, seen)| now.since(**seen) >= RETENTION)?;
-        Some(ProtectionAction::ForgetRules { up_to: *up_to })
     }
 }
 

@@ -146,7 +146,7 @@ impl Change<'_> {
 
     /// Creates a pupil's copy of a task. The copy starts asleep, so it needs no container until the pupil runs it.
     fn create_copy(&mut self, mut spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
-        self.state.retained.pass_on(&mut spec);
+        self.state.pass_on_rules(&mut spec);
         self.check_egress(&spec)?;
         if !self.state.exempts_handouts
             && let Some(reason) = self.state.quota_violation(&spec, 0)

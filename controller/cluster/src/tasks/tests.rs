@@ -452,3 +452,25 @@ fn pictures_outdate_a_score_only_if_a_program_may_read_them() {
     assert_eq!(outdated(&world), [true, false]);
     assert_eq!(outdated(&upload(world, "cat.png", Some(b"4"))), [true; 2]);
 }
+
+#[test]
+fn handing_out_again_lifts_only_the_rules_that_came_from_the_task() {
+    let limited = |function: &str, marks: &str| {
+        let settings = format!(r#""image":"bramble/python","annotations":{{{marks}}}"#);
+        deploy(&format!("{function},{settings}"), &[("handler.py", "first")])
+    };
+    let protected = limited("greet", r#""bramble.task":"true","bramble.auth":"required""#);
+    let mut world = class(&["ada", "ben"]).does(protected);
+    hand_out(&mut world, "greet", false).unwrap();
+    let own = limited("greet.ada", r#""bramble.egress":"none""#);
+    world.state.apply(crate::Command::by_user(
+        "ada",
+        api::Timestamp::from_millis(1),
+        own,
+    ));
+    hand_out(&mut world, "greet", false).unwrap();
+    let mut world = world.does(task("greet", "first"));
+    hand_out(&mut world, "greet", false).unwrap();
+    let has_rules = |copy| world.state.function(&name(copy)).unwrap().spec.has_rules();
+    assert_eq!(["greet.ada", "greet.ben"].map(has_rules), [true, false]);
+}

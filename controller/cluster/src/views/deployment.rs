@@ -1,5 +1,7 @@
 //! Reports what a user should know after a deployment: who can call the function now, and any warnings.
 
+use std::collections::BTreeSet;
+
 use api::{
     FunctionName, Message, message,
     protection::{Identity, Policy},
@@ -7,23 +9,36 @@ use api::{
 
 use super::{health_check, sentences, unplaceable};
 use crate::{
-    leader::memory::LeaderMemory, placement::sleep::can_make_room, protection::opened, state::State,
+    leader::memory::LeaderMemory,
+    placement::sleep::can_make_room,
+    protection::{kept_notes, opened},
+    state::State,
 };
 
 /// The maximum number of ignored settings to report.
 const MAX_IGNORED: usize = 20;
 
-/// Returns the notes on a deployment of `name` that changed the state from `before` to `state`.
+/// Returns the notes on a deployment of `name` that changed the state from `before` to `state`. `kept` holds the
+/// keys of the rules that it left out.
 pub fn deployment_notes(
     before: &State,
     state: &State,
     memory: &LeaderMemory,
     name: &FunctionName,
+    kept: &BTreeSet<String>,
 ) -> Vec<Message> {
     let Some(function) = state.function(name) else {
         return Vec::new();
     };
     let mut notes = access_change(before, state, name);
+    if !kept.is_empty() && before.function(name).is_none() {
+        notes.push(message!(
+            "functions.name-has-rules",
+            "{name} keeps the rules of the removed function with the same name.",
+            name
+        ));
+    }
+    notes.extend(kept_notes(&function.spec, kept));
     let refusals = unplaceable(state, memory, name, function);
     // Old or idle replicas may be about to leave.
     let may_get_room = refusals.iter().any(|(node, reason)| {
@@ -66,16 +81,6 @@ fn access_change(before: &State, state: &State, name: &FunctionName) -> Vec<Mess
             "functions.who-could-call",
             "Who could call it before: {callers}.",
             callers = callers(name, &old)
-        ));
-    }
-    if is_new
-        && state
-            .function(name)
-            .is_some_and(|function| !function.spec.pinned.is_empty())
-    {
-        notes.push(message!(
-            "functions.rules-inherited",
-            "It keeps the rules of the removed function with the same name. Change them in its settings, or with `bramble protect` or `bramble unprotect`."
         ));
     }
     notes

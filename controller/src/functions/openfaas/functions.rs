@@ -1,6 +1,6 @@
 //! The OpenFaaS API for deploying, listing and removing functions.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use api::{
     FunctionName, FunctionSpec, Message, ToMessage,
@@ -19,13 +19,13 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    Action, FunctionAction,
+    Action, FunctionAction, ProtectionAction,
     access::{
         permissions::Permission::{ChangeFunctions, ViewFunctions},
         visibility::{Private, may_view_function, may_view_listed},
     },
     functions::{secrets::SecretName, source},
-    state::command::Expect,
+    state::{command::Expect, versions::Release},
     views,
 };
 use http::StatusCode;
@@ -161,23 +161,32 @@ async fn save(
     let bramble = &functions.bramble;
     let namespace = namespace(bramble, &signed_in.user, &deployment.namespace, &query.namespace)?;
     let spec = Arc::new(validate(functions, &deployment, namespace, None).await?);
-    let name = spec.name.clone();
+    let (name, has_rules) = (spec.name.clone(), spec.has_rules());
     let mut action = Action::Function(match deployment.source.take().map(Arc::new) {
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
         None => FunctionAction::PutFunction { spec, expect },
     });
     functions.storage.prepare(&signed_in.user, &action).await?;
-    let _shared = functions.deploying.read().await;
+    // A deployment that sets rules runs alone, so that a simultaneous one cannot overlook them.
+    let _guard = if has_rules {
+        (Some(functions.deploying.write().await), None)
+    } else {
+        (None, Some(functions.deploying.read().await))
+    };
     let before = bramble.state();
-    if let Action::Function(
-        FunctionAction::DeploySource { spec, .. } | FunctionAction::PutFunction { spec, .. },
-    ) = &mut action
-        && let Some(function) = before.function(&name)
-    {
-        Arc::make_mut(spec).keep_pinned(&function.spec);
-    }
+    let kept = match &mut action {
+        Action::Function(
+            FunctionAction::DeploySource { spec, .. } | FunctionAction::PutFunction { spec, .. },
+        ) => before.keep_rules(Arc::make_mut(spec)),
+        _ => BTreeSet::new(),
+    };
     bramble.change(&signed_in.user, action).await?;
-    let deployed = report(bramble, &before, &name);
+    let deployed = report(bramble, &before, &name, &kept);
+    if !kept.is_empty() && bramble.all_controllers_have(Release::V0_11) {
+        // The deployment has succeeded, even if its note cannot be stored.
+        let note = ProtectionAction::NoteKeptRules { name, kept };
+        _ = bramble.change(&signed_in.user, note).await;
+    }
     Ok(if deployed.notes.is_empty() {
         StatusCode::ACCEPTED.into_response()
     } else {
@@ -201,13 +210,14 @@ fn check_ignored_fields(request: &Value) -> Result<(), ApiError> {
     })
 }
 
-/// Returns the notes on the deployment of `name` that followed the state `before`.
+/// Returns the notes on the deployment of `name` that followed the state `before`, and left out the rules in `kept`.
 pub(in crate::functions) fn report(
     bramble: &Bramble,
     before: &cluster::State,
     name: &FunctionName,
+    kept: &BTreeSet<String>,
 ) -> v1::Deployed {
-    let notes = views::deployment_notes(before, &bramble.state(), &bramble.memory(), name);
+    let notes = views::deployment_notes(before, &bramble.state(), &bramble.memory(), name, kept);
     v1::Deployed { notes }
 }
 

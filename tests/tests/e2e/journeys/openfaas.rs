@@ -9,7 +9,8 @@ pub(super) fn journey(target: &Target) {
     // The default namespace still has its initial settings.
     let rounds = [
         (Some("none"), "blocked"),
-        (None, "connected"),
+        (None, "blocked"),
+        (Some("default"), "connected"),
         (Some("internet"), "blocked"),
     ];
     assert_access(target, "openfaas-fn", &rounds);

@@ -76,7 +76,7 @@ fn old_release_neither_serves_nor_restores_a_protected_function() {
         assert_eq!(pi.admin().get("/system/functions").json(), json!([]));
     }
 
-    door["annotations"] = json!({});
+    door["annotations"] = json!({"bramble.auth": "optional"});
     assert_eq!(
         admin.send("PUT", "/system/functions", door.to_string()).status,
         202

@@ -1,11 +1,12 @@
 use api::{SessionId, Timestamp};
+use serde_json::{Value, json};
 
 use super::*;
 use crate::{
+    LessonAction,
     access::{namespaces::Namespace, permissions::Role},
     protection::tests::token,
-    state::versions::Release,
-    testing::{World, bramble, moment, name, spec},
+    testing::{World, bramble, name, spec},
 };
 
 const DOOR: &str = "door.home";
@@ -35,8 +36,29 @@ fn remove(function: &str) -> Action {
 }
 
 fn request(world: World, action: Action) -> World {
-    let action = world.state.retaining_rules(action, || true).unwrap();
+    let action = world.state.retaining_rules(action, |_| true);
     world.does(action)
+}
+
+fn put(function: &str, annotations: &Value) -> FunctionAction {
+    FunctionAction::PutFunction {
+        spec: spec(&format!(r#"{function},"annotations":{annotations}"#)),
+        expect: Expect::Any,
+    }
+}
+
+fn annotations(world: &World, function: &str) -> Value {
+    json!(world.state.function(&name(function)).unwrap().spec.annotations)
+}
+
+/// Deploys and removes a protected function.
+fn leave_rules(world: World, function: &str) -> World {
+    let world = world.does(put(function, &json!({"bramble.auth": "required"})));
+    request(world, remove(function))
+}
+
+fn is_remembered(world: &World, function: &str) -> bool {
+    world.state.retained.functions.contains_key(&name(function))
 }
 
 /// Returns the door's grants, or `None` if it is open.
@@ -59,15 +81,48 @@ fn pinned_rules_survive_every_replacement_whatever_the_clock_says() {
 }
 
 #[test]
-fn rules_expire_ten_minutes_after_their_own_removal() {
-    let (world, mut expiry) = (request(home(), remove(DOOR)), Expiry::default());
-    assert_eq!(expiry.next(&world.state, moment(0)), None);
-    let world = request(world.does(protect("gate")), remove("gate"));
-    assert_eq!(expiry.next(&world.state, moment(599_999)), None);
-    let forget = expiry.next(&world.state, moment(600_000)).unwrap();
-    let world = world.does(forget).deployed(DOOR).deployed("gate");
-    assert_eq!(grants(&world), None);
-    assert!(world.state.policy(&name("gate")).is_some());
+fn removed_function_passes_on_its_limits_but_not_what_widens_access() {
+    for (function, before, after) in [
+        (
+            "gate",
+            json!({"bramble.allow": "user:anna"}),
+            json!({"bramble.auth": "required"}),
+        ),
+        (
+            "gate",
+            json!({"bramble.allow-from": "10.0.0.0/8"}),
+            json!({"bramble.allow-from": "10.0.0.0/8"}),
+        ),
+        (
+            "gate",
+            json!({"bramble.egress": "lan"}),
+            json!({"bramble.egress": "lan"}),
+        ),
+        ("gate", json!({"bramble.egress": "internet,lan"}), json!({})),
+        (
+            "gate.home",
+            json!({"bramble.egress": "internet,10.0.0.1"}),
+            json!({}),
+        ),
+        (
+            "gate.home",
+            json!({"bramble.egress": "lan,192.0.2.1"}),
+            json!({"bramble.egress": "192.0.2.1"}),
+        ),
+        (
+            "gate.home",
+            json!({"bramble.egress": "lan"}),
+            json!({"bramble.egress": "none"}),
+        ),
+    ] {
+        let namespace = Namespace {
+            egress_allowed: api::Egress::ALL,
+            ..Namespace::default()
+        };
+        let world = home().namespace("home", namespace).does(put(function, &before));
+        let world = request(world, remove(function)).deployed(function);
+        assert_eq!(annotations(&world, function), after, "{before}");
+    }
 }
 
 #[test]
@@ -89,9 +144,40 @@ fn retained_rules_outlive_neither_their_namespace_nor_their_callers() {
 }
 
 #[test]
-fn replacement_that_opens_a_function_is_recorded() {
-    let world = bramble().deployed(r#"gate,"annotations":{"bramble.auth":"required"}"#);
-    let world = request(world, remove("gate")).deployed("gate");
+fn explicit_value_opens_the_name_of_a_removed_function() {
+    let world = request(home(), remove(DOOR));
+    let world = request(world, put(DOOR, &json!({"bramble.auth": "optional"})).into());
+    assert_eq!(annotations(&world, DOOR), json!({}));
+    let event = world.state.activity().next_back().unwrap();
+    assert!(event.text.contains("no longer protected"));
+    assert!(world.state.release() < Release::V0_11);
+}
+
+#[test]
+fn only_a_network_limit_makes_a_removal_wait_for_older_controllers() {
+    let world = home().does(put("gate", &json!({"bramble.egress": "none"})));
+    let lift = put(DOOR, &json!({"bramble.auth": "optional"})).into();
+    let needs_update = |action| {
+        let action = world
+            .state
+            .retaining_rules(action, |release| release < Release::V0_11);
+        action.release() == Release::V0_11
+    };
+    assert_eq!(
+        [remove(DOOR), lift, remove("gate")].map(needs_update),
+        [false, false, true]
+    );
+}
+
+#[test]
+fn full_namespace_forgets_only_its_own_oldest_rules() {
+    let mut world = request(home().lesson(&["ada"]), remove(DOOR));
+    for number in 0..40 {
+        world = leave_rules(world, &format!("game-{number}.ada"));
+    }
+    let remembered =
+        ["game-7.ada", "game-8.ada", "game-39.ada", DOOR].map(|function| is_remembered(&world, function));
+    assert_eq!(remembered, [false, true, true, true]);
     assert!(
         world
             .state
@@ -99,36 +185,69 @@ fn replacement_that_opens_a_function_is_recorded() {
             .next_back()
             .unwrap()
             .text
-            .contains("no longer protected")
+            .contains("game-7.ada were forgotten")
     );
 }
 
 #[test]
-fn only_pinned_rules_make_a_removal_wait_for_older_controllers() {
-    let world = home().deployed(r#"gate,"annotations":{"bramble.auth":"required"}"#);
-    let release = |function| {
-        world
-            .state
-            .retaining_rules(remove(function), || false)
-            .unwrap()
-            .release()
-    };
-    assert_eq!([DOOR, "gate"].map(release), [Release::V0_9, Release::V0_1]);
+fn namespace_that_uses_the_most_makes_room_in_a_full_bramble() {
+    let mut world = request(home(), remove(DOOR));
+    let large =
+        json!({"bramble.auth": "required", "bramble.allow": " ".repeat(usize::try_from(MAX_BYTES).unwrap())});
+    world = request(world.does(put("gate", &large)), remove("gate"));
+    assert!(is_remembered(&world, DOOR));
+    world = leave_rules(world, "lamp.home");
+    assert_eq!(
+        [DOOR, "lamp.home", "gate"].map(|function| is_remembered(&world, function)),
+        [true, true, false]
+    );
 }
 
 #[test]
-fn full_namespace_refuses_removals_instead_of_dropping_rules() {
-    let mut world = request(
-        home().does(protect("gate.home")).does(protect("gate")),
-        remove(DOOR),
-    );
-    let limit = usize::try_from(share(&world.state, "home", Resource::Settings)).unwrap();
-    let rules = world.state.retained.functions.get_mut(&name(DOOR)).unwrap();
-    Arc::make_mut(&mut rules.spec)
-        .annotations
-        .insert("bramble.allow".to_owned(), " ".repeat(limit));
-    assert!(world.state.retaining_rules(remove("gate.home"), || true).is_err());
-    assert!(world.state.retaining_rules(remove("gate"), || true).is_ok());
+fn rules_keep_no_name_of_a_deleted_pupil() {
+    let rules = json!({"bramble.allow": "user:zoe, token:zoe/later, function:later.zoe, user:anna"});
+    let mut world = home()
+        .lesson(&["zoe"])
+        .does(put("gate", &rules))
+        .does(put("lamp", &rules));
+    world = request(leave_rules(world, "game.zoe"), remove("gate"));
+    assert_eq!(world.state.revoking_unclaimed_grants(), None);
+    world = world.does(LessonAction::DeleteClass {
+        code: "class".to_owned(),
+    });
+    let revoke = world.state.revoking_unclaimed_grants().unwrap();
+    world = world.does(revoke);
+    assert_eq!(world.state.revoking_unclaimed_grants(), None);
+    assert_eq!(annotations(&world, "lamp"), json!({"bramble.allow": "user:anna"}));
+    assert!(!serde_json::to_string(&world.state).unwrap().contains("zoe"));
+}
+
+#[test]
+fn grant_never_waits_for_a_name_that_somebody_else_could_take() {
+    let world = home()
+        .user("root", Role::Admin, None)
+        .user("dora", Role::Deployer, Some("home"))
+        .deployed("button");
+    for (user, grant, is_accepted) in [
+        ("dora", "function:later", true),
+        ("dora", "function:button.openfaas-fn", true),
+        ("dora", "function:later.openfaas-fn", false),
+        ("root", "function:later.openfaas-fn", true),
+        ("root", "function:later.nowhere", false),
+        ("root", "user:anna", true),
+        ("root", "token:anna/later", true),
+        ("root", "user:nobody", false),
+        ("root", "token:nobody/ci", false),
+    ] {
+        let spec = spec(&format!(
+            r#"gate.home,"annotations":{{"bramble.allow":"{grant}"}}"#
+        ));
+        assert_eq!(
+            world.state.check_grants(user, &spec).is_ok(),
+            is_accepted,
+            "{user} {grant}"
+        );
+    }
 }
 
 #[test]

@@ -163,3 +163,37 @@ fn retained_rules_match_their_golden_files() {
     assert_eq!(state.version(), 8);
     matches_golden("state-retained", &state);
 }
+
+#[test]
+fn kept_rules_match_their_golden_files() {
+    let deploy = |egress: &str| {
+        let gate =
+            format!(r#"{{"service":"gate","image":"gate","annotations":{{"bramble.egress":"{egress}"}}}}"#);
+        Action::from(FunctionAction::PutFunction {
+            spec: Arc::new(FunctionSpec::check(&serde_json::from_str(&gate).unwrap(), "").unwrap()),
+            expect: Expect::Any,
+        })
+    };
+    let name: api::FunctionName = "gate.openfaas-fn".parse().unwrap();
+    let note = ProtectionAction::NoteKeptRules {
+        name: name.clone(),
+        kept: ["bramble.egress".to_owned()].into(),
+    };
+    let remove = ProtectionAction::RemoveRestrictedFunction {
+        name,
+        forget: vec!["door.openfaas-fn".parse().unwrap()],
+    };
+    let state = state_after([deploy("none"), note.clone().into(), remove.clone().into()]);
+    assert_eq!(state.version(), 10);
+    matches_golden("state-rules", &state);
+    for (file, action) in [
+        ("lift", deploy("default")),
+        ("note", note.into()),
+        ("remove", remove.into()),
+        ("revoke", ProtectionAction::RevokeUnclaimedGrants {}.into()),
+    ] {
+        let command = Command::by_user("ada", AT, action);
+        assert_eq!(command.version(), 6);
+        matches_golden(&format!("command-rules-{file}"), &command);
+    }
+}
