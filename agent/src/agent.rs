@@ -21,7 +21,7 @@ use crate::{
         process::{ProcessConfig, ProcessEngine, confine},
     },
     files::{
-        RunFileSaver,
+        RunFileSaver, masks,
         packages::{self, Installer},
         sandboxes_beside,
         secrets::{self, Secrets},
@@ -156,12 +156,13 @@ impl Agent {
             }
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => None,
         };
+        masks::load(&secrets::home(config.node), gateway.masks());
         let config = Arc::new(config);
         Ok(Self {
             stick_mounter: Mounter::new(&config.root),
             apps: Apps::new(config.clone(), members.clone(), client.clone(), bulk.clone()),
             app_addresses: Vec::new(),
-            logs: Logs::new(sync_outputs.tails.clone()),
+            logs: Logs::new(sync_outputs.tails.clone()).with_masks(gateway.masks().clone()),
             config,
             members,
             gateway,
@@ -457,6 +458,7 @@ impl Agent {
         let fetch_secrets = secrets
             .clone()
             .follow(orders.needed_secrets(), leaving, fetched, stop.clone());
+        let forget_masks = masks::forget_removed(secrets::home(node), gateway.clone());
         let fetch_source_code =
             source_code
                 .clone()
@@ -527,6 +529,7 @@ impl Agent {
             stop.run_until_cancelled(Box::pin(renewer)),
             meter,
             fetch_secrets,
+            stop.run_until_cancelled(forget_masks),
             fetch_source_code,
             OptionFuture::from(updater),
             health_monitor::run(monitor, vitals_sender, stop.clone()),

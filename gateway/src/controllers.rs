@@ -4,10 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use api::{Message, MessageId, NodeId, leader::sync::Routes};
 use bytes::Bytes;
-use http::{Request, Response};
+use http::{Request, Response, request::Builder};
 use transport::{Client, Peer};
 
-use crate::table::shared::SharedTable;
+use crate::{headers::FAILED_HEADER, table::shared::SharedTable};
 
 /// The time limit for the leader's response.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,6 +19,14 @@ const MAX_MESSAGE_BYTES: usize = 64 << 10;
 pub(crate) fn leader_first(routes: &Routes) -> impl Iterator<Item = NodeId> {
     let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
     routes.leader.iter().chain(others).copied()
+}
+
+/// The leader's description of a function that has no ready replica.
+#[derive(Clone, Debug)]
+pub(crate) struct Status {
+    pub(crate) text: Message,
+    /// Whether the text says why the function has failed.
+    pub(crate) is_for_owners: bool,
 }
 
 /// Sends queries to the controllers that the routes list.
@@ -33,13 +41,18 @@ impl Controllers {
         Self { table, client }
     }
 
-    /// Sends `GET path` to the leader, and returns the message in the response if the status is 200.
-    pub(crate) async fn query_leader(&self, path: &str) -> Option<Message> {
+    /// Sends `GET path` to the leader, and returns the function's status from a response with status 200.
+    pub(crate) async fn query_leader(&self, path: &str) -> Option<Status> {
         let leader = self.table.load().routes.leader?;
-        let response = self.query_node(leader, path, MAX_MESSAGE_BYTES).await?;
+        // Without this header, the leader omits what is only for owners, because an older gateway would not hide it.
+        let request = Request::get(path).header(FAILED_HEADER, "true");
+        let response = self.fetch(leader, request, MAX_MESSAGE_BYTES).await?;
         let id = response.headers().get(api::message::HEADER);
         let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
-        Some(Message::from_parts(String::from_utf8_lossy(response.body()), id))
+        Some(Status {
+            text: Message::from_parts(String::from_utf8_lossy(response.body()), id),
+            is_for_owners: response.headers().contains_key(FAILED_HEADER),
+        })
     }
 
     /// Sends `GET path` to a node, and returns the response if the status is 200.
@@ -49,9 +62,13 @@ impl Controllers {
         path: &str,
         max_bytes: usize,
     ) -> Option<Response<Bytes>> {
+        self.fetch(id, Request::get(path), max_bytes).await
+    }
+
+    async fn fetch(&self, id: NodeId, request: Builder, max_bytes: usize) -> Option<Response<Bytes>> {
         let address = *self.table.load().routes.nodes.get(&id)?;
         let peer = Peer { id, address };
-        let request = Request::get(path).body(transport::Body::from(Bytes::new()));
+        let request = request.body(transport::Body::from(Bytes::new()));
         self.client.fetch(peer, request.ok()?, max_bytes).await
     }
 }

@@ -15,7 +15,7 @@ use api::{
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Request, Response, response};
 use hyper::{body::Incoming, upgrade::Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
@@ -28,6 +28,7 @@ use crate::{
         invoke::Entrance,
         ordinary::{self, Admission, Unserved},
         prepare::Stamps,
+        private_errors,
         protection::Recognise,
         threads::Threads,
     },
@@ -43,6 +44,7 @@ use crate::{
     },
     job_times::JobTimes,
     jobs::{ItemResponse, JobCalls, NoResponse, Workers},
+    mask::Masks,
     request::Outgoing,
     route::router::Router,
     runs::{self, RunCall},
@@ -69,6 +71,7 @@ struct Parts {
     traces: Arc<Traces>,
     job_times: Arc<JobTimes>,
     node: Arc<ThisNode>,
+    masks: Masks,
 }
 
 impl Gateway {
@@ -92,7 +95,13 @@ impl Gateway {
             signals.clone(),
             config.wait_limit,
         ));
-        let sender = Arc::new(Sender::new(node.clone(), loads.clone(), client.clone()));
+        let masks = Masks::default();
+        let sender = Arc::new(Sender::new(
+            node.clone(),
+            loads.clone(),
+            masks.clone(),
+            client.clone(),
+        ));
         let router = Router::new(
             table.clone(),
             node.clone(),
@@ -133,6 +142,7 @@ impl Gateway {
             traces,
             job_times,
             node,
+            masks,
         }))
     }
 
@@ -214,6 +224,35 @@ impl Gateway {
     /// within `min_timeout`, or within the function's own limit if that is longer.
     pub async fn invoke_queued(&self, request: Request<Bytes>, min_timeout: Duration) -> Response<Body> {
         self.0.entrance.invoke_queued(request, min_timeout).await
+    }
+
+    // Errors and secrets.
+
+    /// If the response to a queued call is only for the owners of `function`, keeps it for them and returns the text
+    /// that replaces it.
+    pub fn hide_error(
+        &self,
+        function: &FunctionName,
+        call_id: &str,
+        head: &response::Parts,
+        body: &[u8],
+    ) -> Option<Message> {
+        let (table, headers) = (&self.0.table, (&head.headers).into());
+        private_errors::reveals_error(table, function, head.status, &headers).then(|| {
+            private_errors::withhold(table, function, call_id.as_bytes(), (head.status, &headers, body))
+        })
+    }
+
+    /// Returns the error that this gateway has hidden from a caller, given the path after
+    /// [`CALL_ERROR_PREFIX`](crate::CALL_ERROR_PREFIX).
+    pub fn call_error(&self, path: &str) -> Option<Response<Body>> {
+        let (function, call_id) = path.split_once('/')?;
+        self.0.table.find(function)?.counts.recent_errors.find(call_id)
+    }
+
+    /// Returns the masks for the secrets of local replicas, which the agent sets.
+    pub fn masks(&self) -> &Masks {
+        &self.0.masks
     }
 
     // Jobs, console runs and other requests that functions make.

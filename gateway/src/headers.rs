@@ -2,7 +2,7 @@
 
 use std::{str::FromStr, time::Duration};
 
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use http1::{
     Headers, Name,
     name::{CONNECTION, UPGRADE},
@@ -28,6 +28,11 @@ pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
 /// The header with the message id of an error explanation from a runtime or watchdog.
 pub(crate) const FUNCTION_ERROR_I18N: Name = Name::new("x-function-error-i18n");
+/// The header that names the type of an exception in a function's source code.
+pub(crate) const FUNCTION_ERROR_TYPE: Name = Name::new("x-function-error-type");
+/// The header that marks a response as Bramble's explanation of a failure, which is only for the function's owners.
+pub const FAILED_HEADER: &str = "x-function-failed";
+pub(crate) const FAILED: Name = Name::new(FAILED_HEADER);
 /// The W3C Trace Context header, which a client sends to request a timeline.
 pub(crate) const TRACEPARENT: Name = Name::new("traceparent");
 /// The header with which one gateway requests, and another returns, the timeline of a forwarded call. Clients and
@@ -57,6 +62,13 @@ pub(crate) const FORWARDED: [Name; 5] = [
     Name::new("x-forwarded-prefix"),
     FORWARDED_PROTO,
 ];
+
+/// Returns whether a runtime, a watchdog or the leader wrote this response to explain a failure. Runtimes before 0.11 do
+/// not send [`FAILED`].
+pub(crate) fn is_explained(status: StatusCode, headers: &Headers) -> bool {
+    let marks = [FAILED, FUNCTION_ERROR, FUNCTION_ERROR_I18N, FUNCTION_ERROR_TYPE];
+    status.as_u16() > 200 && marks.into_iter().any(|name| headers.contains(name))
+}
 
 /// Removes hop-by-hop headers, including those listed in `Connection`.
 pub fn remove_hop_by_hop(map: &mut HeaderMap) {

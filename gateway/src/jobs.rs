@@ -14,14 +14,14 @@ use transport::read_body;
 use crate::{
     accept::{
         prepare::Stamps,
-        private_errors::{replacement, reveals_error},
+        private_errors::{is_failure, reveals_error, withhold},
         protection,
     },
     body::request_body::Source,
     caller::Caller,
     count::{counters::Call, nested_call::NestedCall},
     delay::Delay,
-    headers::{self, I18N, JOB, TASK, TIME_LEFT, VERSION},
+    headers::{self, CALL_ID, I18N, JOB, TASK, TIME_LEFT, VERSION},
     job_times::JobTimes,
     request::{AttemptError, Outgoing},
     responses,
@@ -165,11 +165,29 @@ impl Workers {
                 };
             }
             match sent {
-                Ok(response) if job.hides_errors && reveals_error(response.status, &response.headers) => {
+                Ok(response)
+                    if job.hides_errors
+                        && is_failure(response.status, &response.headers)
+                        && reveals_error(
+                            &self.table,
+                            &entry.function,
+                            response.status,
+                            &response.headers,
+                        ) =>
+                {
+                    let (status, headers) = (response.status, response.headers.clone());
+                    let item = read(response, content_type).await?;
+                    let call_id = outgoing.headers.get(CALL_ID).unwrap_or_default();
+                    let text = withhold(
+                        &self.table,
+                        &entry.function,
+                        call_id,
+                        (status, &headers, &item.body),
+                    );
                     Ok(ItemResponse {
                         content_type: "text/plain".to_owned(),
-                        body: replacement(&entry.function).to_string().into(),
-                        ..read(response, content_type).await?
+                        body: text.to_string().into(),
+                        ..item
                     })
                 }
                 Ok(response) => read(response, content_type).await,

@@ -25,6 +25,7 @@
 //!   when the leader sends a new one. A warm call therefore involves neither Raft nor the `controllers`.
 //! - `request`, `caller`, `attempts`, `delay` and `timeline` describe a call in flight.
 //! - `path`, `headers` and `responses` define what is sent and received.
+//! - `mask` removes the values of secrets from errors, and lets the agent do the same for logs.
 //! - `config`, `this_node` and `job_times` hold the node's settings.
 //! - [`policy`] has the decisions about calls that are nested, abandoned or waiting for a load.
 //!
@@ -45,6 +46,7 @@ mod gateway;
 mod headers;
 mod job_times;
 mod jobs;
+mod mask;
 mod path;
 pub mod policy;
 mod request;
@@ -62,7 +64,6 @@ pub use accept::{
     cookies::SESSION_COOKIE,
     credentials::withhold_from_queue,
     ordinary::{Admission, IDLE_TIMEOUT},
-    private_errors::hidden_error,
     protection::{Admitted, ONGOING_CALL, Recognise},
     threads::Threads,
 };
@@ -74,12 +75,17 @@ pub use body::{
 pub use caller::{Caller, FromFunction, FromOutside, InDemo, OverHttps};
 pub use config::GatewayConfig;
 pub use count::{
-    activity::Activity, counters::Demand, last_error::describe_failure, nested_call::NestedCall,
+    activity::Activity,
+    counters::Demand,
+    last_error::describe_failure,
+    nested_call::NestedCall,
+    recent_errors::{CALL_ERROR_HEADER, CALL_ERROR_PREFIX, is_call_id},
 };
 pub use delay::Delay;
 pub use gateway::Gateway;
-pub use headers::{is_cron_connector, remove_forwarded, remove_hop_by_hop};
+pub use headers::{FAILED_HEADER, is_cron_connector, remove_forwarded, remove_hop_by_hop};
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
+pub use mask::{MASKED, Mask, Masks};
 pub use path::HOP_PREFIX;
 pub use responses::{
     CRON_CONNECTOR_NOTICE, denial_response, line_response, message_response, refuse_bad_host, text_response,

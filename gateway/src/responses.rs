@@ -13,16 +13,17 @@ use http1::{
 
 use crate::{
     body::Body,
+    controllers::Status,
     count::counters::CLIENT_DISCONNECTED,
     delay::Delay,
-    headers::{I18N, INTERNAL, REFUSED},
+    headers::{FAILED, I18N, INTERNAL, REFUSED},
 };
 
 /// The response to a call. It is boxed because it is returned through a dozen functions.
 pub(crate) type BoxedResponse = Box<http1::Response<Body>>;
 
 const ALLOW: Name = Name::new("allow");
-const RETRY_AFTER: Name = Name::new("retry-after");
+pub(crate) const RETRY_AFTER: Name = Name::new("retry-after");
 const WWW_AUTHENTICATE: Name = Name::new("www-authenticate");
 
 /// The value of the [`INTERNAL`] header when a watchdog responds with status 429.
@@ -223,7 +224,7 @@ pub(crate) fn cron_connector_notice() -> BoxedResponse {
 }
 
 /// Returns 503 when no replica became ready in time, with the function's `status` if that is known.
-pub(crate) fn no_replica(function: &str, limit: Duration, status: Option<Message>) -> BoxedResponse {
+pub(crate) fn no_replica(function: &str, limit: Duration, status: Option<Status>) -> BoxedResponse {
     let seconds = limit.as_secs_f32();
     let text = message!(
         "gateway.no-replica",
@@ -231,11 +232,19 @@ pub(crate) fn no_replica(function: &str, limit: Duration, status: Option<Message
         function,
         seconds
     );
-    let text = match status {
-        Some(status) if !status.is_empty() => Message::join(". ", vec![text, status]),
-        _ => text,
+    let Some(status) = status.filter(|status| !status.text.is_empty()) else {
+        return not_started(StatusCode::SERVICE_UNAVAILABLE, &text);
     };
-    not_started(StatusCode::SERVICE_UNAVAILABLE, &text)
+    let text = Message::join(". ", vec![text, status.text.clone()]);
+    quoting(&status, not_started(StatusCode::SERVICE_UNAVAILABLE, &text))
+}
+
+/// Marks a response that quotes `status`, if that is only for the function's owners.
+fn quoting(status: &Status, mut response: BoxedResponse) -> BoxedResponse {
+    if status.is_for_owners {
+        response.headers.append(FAILED, "true");
+    }
+    response
 }
 
 /// Returns 429 when the function is unlikely to start in time. Unlike 503, this does not count as a failure of the
@@ -275,16 +284,16 @@ fn not_started(status: StatusCode, text: &Message) -> BoxedResponse {
 }
 
 /// Returns 503 when no replica is expected to become ready soon.
-pub(crate) fn cannot_run(function: &str, reason: &Message) -> BoxedResponse {
+pub(crate) fn cannot_run(function: &str, status: &Status) -> BoxedResponse {
     let text = message!(
         "gateway.cannot-run",
         "{function} cannot run. {reason}",
         function,
-        reason
+        reason = status.text
     );
     let mut response = platform_error(StatusCode::SERVICE_UNAVAILABLE, &text);
     response.headers.append(RETRY_AFTER, "30");
-    response
+    quoting(status, response)
 }
 
 /// Returns 429 when the function has reached this node's limit on concurrent calls.

@@ -283,14 +283,18 @@ impl Demo {
         })
     }
 
-    /// Returns a client that is signed in as admin.
+    /// Returns a client that is signed in as admin, and therefore sees why calls fail.
     pub fn client(&self) -> Client {
-        Client::new(&self.portal).signed_in("admin", &self.password)
+        Client::new(&self.portal)
+            .signed_in("admin", &self.password)
+            .showing_errors()
     }
 
     /// Returns a client for one node, signed in as admin.
     pub fn node_client(&self, node: &str) -> Client {
-        self.node_visitor(node).signed_in("admin", &self.password)
+        self.node_visitor(node)
+            .signed_in("admin", &self.password)
+            .showing_errors()
     }
 
     /// Returns a client for one node, without credentials.

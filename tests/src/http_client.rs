@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::OnceLock, time::Duration};
 
 use base64::Engine as _;
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderName, Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::{
     client::legacy::{Client as Pool, connect::HttpConnector},
@@ -36,6 +36,7 @@ pub struct Client {
     base: String,
     headers: Vec<(String, String)>,
     timeout: Option<Duration>,
+    shows_errors: bool,
     pool: Pool<HttpConnector, Full<Bytes>>,
 }
 
@@ -75,6 +76,7 @@ impl Client {
             base: base.trim_end_matches('/').to_owned(),
             headers: Vec::new(),
             timeout: None,
+            shows_errors: false,
             pool,
         }
     }
@@ -89,6 +91,35 @@ impl Client {
     pub fn signed_in(self, user: &str, password: &str) -> Self {
         let credentials = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
         self.with("authorization", &format!("Basic {credentials}"))
+    }
+
+    /// Makes the blocking methods fetch a function's hidden error with this client's credentials, as `bramble invoke`
+    /// does, and return it instead of the gateway's replacement.
+    pub fn showing_errors(mut self) -> Self {
+        self.shows_errors = true;
+        self
+    }
+
+    /// Returns the error that the gateway has replaced with `hidden`, in a call of `path`.
+    fn hidden_error(&self, path: &str, hidden: &TestResponse) -> Option<TestResponse> {
+        if !self.shows_errors || !hidden.header("x-bramble-i18n").contains("gateway.hidden-error") {
+            return None;
+        }
+        let function = path.strip_prefix("/function/")?.split(['/', '?']).next()?;
+        let (name, namespace) = function.split_once('.').unwrap_or((function, "openfaas-fn"));
+        let call = hidden.header("x-call-id");
+        let path = format!("/api/v1/functions/{namespace}/{name}/errors/{call}");
+        let error = self.try_send("GET", &path, Bytes::new())?.json();
+        let mut headers = hidden.headers.clone();
+        headers.remove("x-bramble-i18n");
+        for (name, value) in error["headers"].as_object()? {
+            headers.insert(HeaderName::try_from(name).ok()?, value.as_str()?.parse().ok()?);
+        }
+        Some(TestResponse {
+            status: hidden.status,
+            headers,
+            body: error["text"].as_str()?.to_owned().into(),
+        })
     }
 
     /// Adds the cookie that the portal's sign-in page sets for these credentials.
@@ -182,12 +213,13 @@ impl Client {
     /// Sends a request. Returns `None` if there is no response.
     pub fn try_send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Option<TestResponse> {
         let exchange = self.exchange(method, path, body.into());
-        runtime().block_on(async {
+        let response = runtime().block_on(async {
             match self.timeout {
                 Some(limit) => timeout(limit, exchange).await.ok()?,
                 None => exchange.await,
             }
-        })
+        })?;
+        Some(self.hidden_error(path, &response).unwrap_or(response))
     }
 
     /// Sends a request, and panics if there is no response.

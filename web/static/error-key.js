@@ -1,11 +1,14 @@
-// Gateways hide the errors of tasks and of functions in a private class, unless a call carries its namespace's error key.
+// Gateways hide why a call failed, unless the call carries its namespace's error key.
 
 import { get } from "./api.js";
 
 /** How long a call waits for its key. Functions can be called even if no controller responds. */
 const PATIENCE_MS = 2000;
 
-/** @type {Map<string, string | null>} */
+/** How long a key is used before it is renewed, because the user's rights may have changed. */
+const RENEW_MS = 60_000;
+
+/** @type {Map<string, { key: string | null, fetchedAt: number }>} */
 const keys = new Map();
 
 /**
@@ -14,10 +17,10 @@ const keys = new Map();
  * @returns {Promise<[string, string][]>}
  */
 export async function errorKeyHeaders(namespace) {
-  if (!keys.has(namespace)) {
-    const fetched = get(`/api/v1/namespaces/${encodeURIComponent(namespace)}/error-key`).then(({ key }) => keys.set(namespace, key));
-    await Promise.race([fetched.catch(() => {}), new Promise((resolve) => { setTimeout(resolve, PATIENCE_MS); })]);
+  if (performance.now() - (keys.get(namespace)?.fetchedAt ?? -Infinity) > RENEW_MS) {
+    const fetched = get(`/api/v1/namespaces/${encodeURIComponent(namespace)}/error-key`).then(({ key }) => keys.set(namespace, { key, fetchedAt: performance.now() }));
+    if (!keys.has(namespace)) await Promise.race([fetched.catch(() => {}), new Promise((resolve) => { setTimeout(resolve, PATIENCE_MS); })]);
   }
-  const key = keys.get(namespace);
+  const key = keys.get(namespace)?.key;
   return key ? [["x-bramble-error-key", key]] : [];
 }

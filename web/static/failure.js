@@ -57,7 +57,7 @@ export function parsePlace(text) {
  * @param {Head} response
  */
 export function hasFailed({ status, headers }) {
-  const isReported = headers.has("x-function-error") || headers.has("x-function-error-i18n") || headers.has("x-bramble-i18n");
+  const isReported = ["x-function-error", "x-function-error-i18n", "x-function-failed", "x-bramble-i18n"].some((name) => headers.has(name));
   return status >= 500 || (status >= 400 && isReported);
 }
 
@@ -93,7 +93,7 @@ export async function failureOf({ status, headers }, body) {
   if (isOutage(headers)) return { title: t("answer.not_run"), text };
   // A status below 500 means that the request was at fault.
   const isInProgram = place || kind || (status >= 500 && headers.has("x-function-error-i18n"));
-  const title = isInProgram ? t("answer.error") : message ? t("answer.not_run") : t("answer.failed");
+  const title = isInProgram ? t("answer.error") : message && id !== "gateway.hidden-error" ? t("answer.not_run") : t("answer.failed");
   return { title, text, kind, place, needsSetting: NEEDS_SETTING.test(id) };
 }
 

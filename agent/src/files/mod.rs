@@ -7,12 +7,14 @@
 //!
 //! Nothing is written to the SD card. Like containers, the files outlive the agent, but they are lost on power-off.
 //!
-//! [`secrets`] and [`sources`] define the two kinds of files. `packages` installs the wheels that source code needs,
-//! which are stored on the card. `data` holds the data files beside the source code, and a [`RunFileSaver`] saves the
+//! [`secrets`] and [`sources`] define the two kinds of files, and `masks` keeps secrets out of errors and logs.
+//! `packages` installs the wheels that source code needs, which are stored on the card.
+//! `data` holds the data files beside the source code, and a [`RunFileSaver`] saves the
 //! files that a console run writes.
 
 mod data;
 mod keeper;
+pub(crate) mod masks;
 pub(crate) mod packages;
 pub mod secrets;
 pub mod sources;
@@ -29,7 +31,7 @@ use std::{
 use api::{
     FunctionName, Message, NodeId,
     encoding::versioned::{Versioned, decode, encode},
-    functions::source::DataFiles,
+    functions::{secrets::SecretBytes, source::DataFiles},
     packages::WheelsByTarget,
 };
 use gateway::Gateway;
@@ -105,6 +107,11 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
 
     /// Returns the data files that must be fetched before a response is written.
     fn data(_: &Self::Response) -> Option<&DataFiles> {
+        None
+    }
+
+    /// Returns the values in a response that must not appear in errors and logs.
+    fn secrets(_: &Self::Response) -> Option<Vec<SecretBytes>> {
         None
     }
 
@@ -287,8 +294,12 @@ impl<K: Kind> FunctionFiles<K> {
         let versions = K::versions(&response);
         let directory = self.0.home.join(function.to_string());
         let sandboxes = sandboxes_beside(&self.0.home);
+        let (inner, name) = (Arc::clone(&self.0), function.clone());
         let written = tokio::task::spawn_blocking(move || {
             create_function_dir(&directory)?;
+            if let Some(values) = K::secrets(&response) {
+                masks::add(&inner.home, inner.gateway.masks(), &name, values)?;
+            }
             write_through(&sandboxes, &directory, || K::write(&directory, &response))
         });
         let written = written.await.unwrap_or_else(|error| Err(io::Error::other(error)));

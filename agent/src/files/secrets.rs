@@ -12,7 +12,9 @@ use std::{
 
 use api::{
     FunctionName, Message, NodeId,
-    functions::secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsRequest, SecretsResponse, check_name},
+    functions::secrets::{
+        MAX_SECRET_BYTES, SECRETS_PATH, SecretBytes, SecretsRequest, SecretsResponse, check_name,
+    },
     leader::sync::DesiredReplica,
     message,
 };
@@ -96,6 +98,16 @@ impl Kind for SecretFiles {
             .collect()
     }
 
+    fn secrets(response: &SecretsResponse) -> Option<Vec<SecretBytes>> {
+        Some(
+            response
+                .secrets
+                .values()
+                .map(|secret| secret.value.clone())
+                .collect(),
+        )
+    }
+
     fn unavailable() -> Message {
         message!(
             "replicas.secrets-unavailable",
@@ -152,7 +164,7 @@ mod tests {
 
     use std::os::unix::fs::MetadataExt;
 
-    use api::functions::secrets::{DecryptedSecret, SecretBytes};
+    use api::functions::secrets::DecryptedSecret;
 
     use super::*;
 

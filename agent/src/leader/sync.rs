@@ -386,6 +386,10 @@ impl SyncLoop {
             if let Some(reason) = delay.filter(|_| replica.phase == Phase::Ready) {
                 replica.reason = bounded::message(reason);
             }
+            // A reason can quote the replica's last output.
+            if let Some(mask) = self.members.gateway().masks().get(&replica.function) {
+                replica.reason = mask.message(std::mem::take(&mut replica.reason));
+            }
         }
         let update = self.inputs.update.borrow().clone();
         let mut facts = self.machine.facts(&self.config, &report.engine_facts);

@@ -6,8 +6,9 @@
 //! ```
 //!
 //! `store` is pure: it bounds the tails, and decides whose lines they hold. `tails` shares it between tasks. `reader`
-//! answers requests, and `merge` ensures that a line from both sources is sent once.
+//! answers requests, `merge` ensures that a line from both sources is sent once, and `masking` removes secrets.
 
+mod masking;
 mod merge;
 mod reader;
 pub(crate) mod source;

@@ -16,6 +16,7 @@ use futures_util::{
     future::join_all,
     stream::{self, BoxStream},
 };
+use gateway::Masks;
 use jiff::Timestamp;
 use tokio::{
     sync::{mpsc, watch},
@@ -24,6 +25,7 @@ use tokio::{
 
 use super::{
     Line, Origin, Tails,
+    masking::Masking,
     merge::Merge,
     source::{LogSelection, Output, Source, ago},
     store::FUNCTION_BYTES,
@@ -43,6 +45,7 @@ const ENGINE_SILENT: &str =
 #[derive(Clone)]
 pub struct Logs {
     tails: Tails,
+    masks: Masks,
     engine: Arc<OnceLock<Arc<dyn Source>>>,
 }
 
@@ -57,8 +60,15 @@ impl Logs {
     pub fn new(tails: Tails) -> Self {
         Self {
             tails,
+            masks: Masks::default(),
             engine: Arc::default(),
         }
+    }
+
+    /// Masks each function's secrets in its lines.
+    #[must_use]
+    pub(crate) fn with_masks(self, masks: Masks) -> Self {
+        Self { masks, ..self }
     }
 
     /// Also serves the longer history that `engine` has of its replicas.
@@ -80,6 +90,7 @@ impl Logs {
         let mut reader = Reader {
             logs: self.clone(),
             merge: Merge::new(Timestamp::now(), since.unwrap_or(Timestamp::MAX), limit),
+            masking: Masking::default(),
             request,
             sender: sender.clone(),
         };
@@ -105,6 +116,7 @@ struct Reader {
     logs: Logs,
     request: LogsRequest,
     merge: Merge,
+    masking: Masking,
     sender: mpsc::Sender<LogLine>,
 }
 
@@ -231,7 +243,7 @@ impl Reader {
         }
     }
 
-    async fn send_admitted(&self, lines: Vec<Line>) {
+    async fn send_admitted(&mut self, lines: Vec<Line>) {
         for line in lines {
             if self.merge.admits(&line, Timestamp::now()) {
                 self.send(&line).await;
@@ -239,9 +251,13 @@ impl Reader {
         }
     }
 
-    async fn send(&self, line: &Line) {
+    async fn send(&mut self, line: &Line) {
         let text = line.text.as_deref().unwrap_or(GAP);
-        self.send_text(Some(line.origin.replica), line.time, text).await;
+        let text = match self.logs.masks.get(&self.request.function) {
+            Some(mask) if line.text.is_some() => self.masking.line(&mask, line.origin, text),
+            _ => text.into(),
+        };
+        self.send_text(Some(line.origin.replica), line.time, &text).await;
     }
 
     async fn send_text(&self, replica: Option<ReplicaId>, time: Timestamp, text: &str) {

@@ -85,8 +85,9 @@ impl Lifecycle {
                 drop(priority);
                 sleep(WATCHDOG_TIMEOUT).await;
             };
+            let mask = self.host.gateway.masks().get(&self.key.function);
             let ending = tokio::select! {
-                ending = session::receive(&self.run, &mut frames) => ending,
+                ending = session::receive(&self.run, &mut frames, mask.as_deref()) => ending,
                 never = send => never,
                 () = stop_deadline => Err(session::replica_lost()),
             };

@@ -13,7 +13,7 @@
 //! | Watchdog | `file NAME`, `data BYTES`, `deleted NAME`, `skipped NAME` | |
 //! | Watchdog | `done VERSION`, `failed REASON` | The last frame |
 
-use std::{collections::BTreeMap, io, mem, ops::Range, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, io, mem, ops::Range, time::Duration};
 
 use api::{
     FunctionName, Message,
@@ -23,6 +23,7 @@ use api::{
     streams::Kind,
 };
 use futures_util::StreamExt as _;
+use gateway::Mask;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::{Semaphore, SemaphorePermit, mpsc},
@@ -121,17 +122,22 @@ pub(super) async fn send(
     frames::write(&mut watchdog, Kind::Control, b"stop ").await
 }
 
-/// Adds output to the backlog until the program exits.
+/// Adds output to the backlog until the program exits. `mask` is applied to its errors.
 pub(super) async fn receive(
     run: &Run,
     watchdog: &mut Frames<impl AsyncRead + Unpin>,
+    mask: Option<&Mask>,
 ) -> Result<Ending, Message> {
     let (mut failure, mut is_full) = (None, false);
-    while let Some(Ok((kind, payload))) = watchdog.next().await {
-        if kind == Kind::Event
-            && let Ok(event) = serde_json::from_slice(&payload)
+    while let Some(Ok((kind, mut payload))) = watchdog.next().await {
+        let is_failure = kind == Kind::Event && serde_json::from_slice::<FailureEvent>(&payload).is_ok();
+        if let Some(mask) = mask.filter(|_| is_failure || kind == Kind::Errors)
+            && let Cow::Owned(masked) = mask.apply(&String::from_utf8_lossy(&payload))
         {
-            failure = Some(event);
+            payload = masked.into_bytes().into();
+        }
+        if is_failure {
+            failure = serde_json::from_slice(&payload).ok();
         }
         match kind {
             Kind::Output | Kind::Errors | Kind::Event => {

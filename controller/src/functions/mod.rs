@@ -7,6 +7,7 @@
 //! - [`store`], [`templates`]: built-in functions, and templates for new ones
 
 pub(crate) mod builds;
+mod call_errors;
 mod compression;
 mod error_keys;
 mod images;
@@ -105,6 +106,7 @@ impl Functions {
                 openfaas::info::routes(),
                 list::routes(),
                 error_keys::routes(),
+                call_errors::routes(),
                 patch::routes(),
                 source::http::routes(),
                 images::http::routes(),

@@ -11,9 +11,9 @@ use api::{
 };
 use axum::response::{IntoResponse, Response};
 use cluster::{
-    access::visibility::{is_private_function, may_view_function},
+    access::visibility::manages_namespace,
     helpers::callee,
-    views::problem,
+    views::{causes::status_for_callers, problem},
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 
@@ -126,10 +126,8 @@ async fn admit(
         .function(&function)
         .and_then(|function| function.source.as_ref());
     let hides_errors = match &starter {
-        Starter::User(user) => !may_view_function(&state, user, &function),
-        Starter::Function(caller) => {
-            caller.namespace() != function.namespace() && is_private_function(&state, &function)
-        }
+        Starter::User(user) => !manages_namespace(&state, user, function.namespace()),
+        Starter::Function(caller) => caller.namespace() != function.namespace(),
     };
     let ticket = Ticket {
         basis: Some(protection.basis(&function, &starter, &headers, start.address)),
@@ -164,14 +162,17 @@ async fn report(bramble: Bramble, request: NodeRequest) -> Result<Response, Stat
     let (from, report): (_, Report) = read(&bramble, request).await?;
     let (state, function) = (bramble.state(), report.ticket.function.clone());
     let mut memory = bramble.memory();
-    let id = report.ticket.id.clone();
+    let (id, hides_errors) = (report.ticket.id.clone(), report.ticket.hides_errors);
     let mut grant = memory.jobs.report(&state, from, report, bramble.clock.now());
     grant.stop = grant
         .stop
         .or_else(|| memory.jobs.revocation(&state, &id, bramble.clock.wall()));
     if grant.workers.is_empty() && grant.stop.is_none() {
         let problem = problem(&state, &memory, &function, bramble.clock.wall());
-        grant.stop = problem.map(|problem| JobFailure::new(503, problem));
+        grant.stop = problem.map(|problem| {
+            let reduced = status_for_callers(&state, &memory, &function).filter(|_| hides_errors);
+            JobFailure::new(503, reduced.unwrap_or(problem))
+        });
     }
     Ok(mark_supported(encode(&grant)))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{FunctionName, Message, ToMessage, message};
 use bytes::Bytes;
-use cluster::{access::visibility::is_private_function, queue::QueuedCall};
+use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
 use outbound::{open, open_at, origin};
 use tokio::time::{sleep, timeout};
@@ -115,16 +115,16 @@ impl Context {
     }
 }
 
-/// Returns the response headers and body that may be sent to a callback. A private function's error is hidden, because
+/// Returns the response headers and body that may be sent to a callback. The cause of a failure is hidden, because
 /// any caller can choose the callback URL.
 pub(super) fn visible(
     queue: &Queue,
     function: &FunctionName,
+    call: &Context,
     head: Parts,
     body: Bytes,
 ) -> (HeaderMap, Bytes) {
-    let hidden = gateway::hidden_error(function, head.status, &head.headers);
-    match hidden.filter(|_| is_private_function(&queue.bramble.state(), function)) {
+    match queue.gateway.hide_error(function, &call.call_id, &head, &body) {
         Some(text) => {
             let content_type = (header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));
             (HeaderMap::from_iter([content_type]), format!("{text}\n").into())

@@ -233,7 +233,7 @@ async fn make_call(queue: &Queue, number: u64) -> TaskResult {
                     Bytes::new(),
                 ),
             };
-            let (headers, body) = callback::visible(queue, &call.function, parts, body);
+            let (headers, body) = callback::visible(queue, &call.function, &context, parts, body);
             let headers = callback::headers(headers, status, &name, context, started.elapsed());
             TaskResult::Call(
                 number,

@@ -10,6 +10,7 @@ pub(crate) mod show;
 
 use api::{history::HISTORY_PREFIX, leader::sync::PROBLEM_PREFIX};
 use axum::response::{IntoResponse, Response};
+use gateway::FAILED_HEADER;
 use http::StatusCode;
 use tokio_util::sync::CancellationToken;
 use transport::Client;
@@ -84,19 +85,23 @@ async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
     }
     let wall = bramble.clock.wall();
     let (state, memory) = (bramble.state(), bramble.memory());
-    let problem = match request.rest.strip_suffix(gateway::STATUS_SUFFIX) {
-        Some(name) => name
-            .parse()
-            .ok()
-            .map(|name| cluster::views::status_for_callers(&state, &memory, &name)),
-        None => request
-            .rest
-            .parse()
-            .ok()
-            .and_then(|name| cluster::views::problem(&state, &memory, &name, wall)),
+    let status_of = request.rest.strip_suffix(gateway::STATUS_SUFFIX);
+    let Ok(name) = status_of.unwrap_or(&request.rest).parse() else {
+        return StatusCode::NO_CONTENT.into_response();
     };
-    problem.map_or_else(
-        || StatusCode::NO_CONTENT.into_response(),
-        |problem| PlainText(problem).into_response(),
-    )
+    let status = match status_of {
+        Some(_) => Some(cluster::views::status_text(&state, &memory, &name)),
+        None => cluster::views::problem(&state, &memory, &name, wall),
+    };
+    let Some(status) = status else {
+        return StatusCode::NO_CONTENT.into_response();
+    };
+    match cluster::views::causes::status_for_callers(&state, &memory, &name) {
+        None => PlainText(status).into_response(),
+        // The gateway has stated that it hides a marked status from callers other than the owners.
+        Some(_) if request.http.headers().contains_key(FAILED_HEADER) => {
+            ([(FAILED_HEADER, "true")], PlainText(status)).into_response()
+        }
+        Some(reduced) => PlainText(reduced).into_response(),
+    }
 }

@@ -142,7 +142,7 @@ impl Outbox {
 
 /// Builds the head and body of an error response, including the file and line if they are known.
 pub(super) fn failure(status: u16, location: Option<(&str, &str)>, message: &str) -> (String, Vec<u8>) {
-    let head = format!("{status}\ncontent-type: {}", super::TEXT);
+    let head = format!("{status}\ncontent-type: {}\nx-function-failed: true", super::TEXT);
     match location {
         Some((file, line)) => (
             format!("{head}\nx-function-error: {file}:{line}"),

@@ -10,7 +10,7 @@ use crate::table::{Case, escaped, readable};
 
 /// Headers left out of the comparison, because they describe the server or the connection, or because only Bramble's
 /// editor reads them.
-const IGNORED: [&str; 11] = [
+const IGNORED: [&str; 12] = [
     "connection",
     "date",
     "etag",
@@ -22,6 +22,7 @@ const IGNORED: [&str; 11] = [
     "x-function-error",
     "x-function-error-i18n",
     "x-function-error-type",
+    "x-function-failed",
 ];
 
 /// The parts of a response that the tests compare.

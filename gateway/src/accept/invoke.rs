@@ -108,15 +108,6 @@ impl Entrance {
             )
             .await
         };
-        if private_errors::reveals_error(response.status, &response.headers) {
-            response = Box::pin(self.private_errors.hide_error(
-                response,
-                outgoing.target.as_str(),
-                caller,
-                error_key,
-            ))
-            .await;
-        }
         // A content type on a 304 would replace the cached response's content type.
         if !matches!(
             response.status,
@@ -125,6 +116,14 @@ impl Entrance {
             prepare::set_default_content_type(&outgoing.headers, &mut response.headers);
         }
         confine::confine_response(&mut response.headers);
+        if private_errors::is_failure(response.status, &response.headers) {
+            let request = (outgoing.target.as_str(), &outgoing.headers);
+            response = Box::pin(
+                self.private_errors
+                    .hide_error(response, request, caller, error_key),
+            )
+            .await;
+        }
         self.stamps
             .add_response_headers(&outgoing.headers, &mut response.headers);
         if let Some(trace) = outgoing.trace.take() {
@@ -255,6 +254,7 @@ impl Entrance {
         let (mut request, mut response) = (Headers::from(&*headers), Headers::default());
         self.stamps
             .prepare(&mut request, &Caller::new(client, false), true);
+        private_errors::take_key(&mut request);
         self.stamps.add_response_headers(&request, &mut response);
         *headers = request.into();
         response.into()

@@ -14,7 +14,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, Message, Timestamp,
+    FunctionName, Timestamp,
     leader::sync::FunctionCounters,
     text::metrics::{BUCKETS, Durations, bucket},
 };
@@ -25,11 +25,13 @@ use tokio::{
     time,
 };
 
+use crate::controllers::Status;
 use crate::count::{
     activity::ReplicaLoad,
     last_error::LastError,
     limiter::{Limiter, Turn},
     nested_call::NestedCall,
+    recent_errors::RecentErrors,
 };
 
 /// The status recorded when a client disconnects before the response, as in nginx.
@@ -53,9 +55,10 @@ pub(crate) struct FunctionCounts {
     pub(crate) route_changed: Arc<Notify>,
     /// When the leader was last asked why the function cannot run, and its reason if it had one. Only one waiting call
     /// asks at a time.
-    pub(crate) problem: Mutex<Option<(time::Instant, Option<Message>)>>,
+    pub(crate) problem: Mutex<Option<(time::Instant, Option<Status>)>>,
     /// The reason for the most recent failure.
     pub(crate) last_error: LastError,
+    pub(crate) recent_errors: RecentErrors,
 }
 
 /// The calls that finished with one status.

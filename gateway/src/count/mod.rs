@@ -10,3 +10,4 @@ pub(crate) mod last_error;
 pub(crate) mod limiter;
 pub(crate) mod metrics;
 pub(crate) mod nested_call;
+pub(crate) mod recent_errors;

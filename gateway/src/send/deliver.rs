@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{FunctionName, memory::tuning::PATIENCE};
+use bytes::Bytes;
 use http::StatusCode;
 use http1::client::take_transfer_encoding;
 use hyper::client::conn::http1::Builder;
@@ -14,9 +15,10 @@ use crate::{
     attempts::Attempts,
     body::Body,
     connections::local::{HEAD_LIMIT, Local, LocalError},
-    count::activity::LocalCall,
+    count::{activity::LocalCall, recent_errors::read_start},
     delay::DELAY,
     headers::{self, I18N, REFUSED, TIMELINE},
+    mask::{Mask, Masks},
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
@@ -41,11 +43,12 @@ const BUSY_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct Delivery {
     node: Arc<ThisNode>,
     loads: Arc<LoadWaits>,
+    masks: Masks,
 }
 
 impl Delivery {
-    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>) -> Self {
-        Self { node, loads }
+    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>, masks: Masks) -> Self {
+        Self { node, loads, masks }
     }
 
     /// Sends the request to the local replica `target`, once that is loaded. The response carries this node's name.
@@ -134,6 +137,12 @@ impl Delivery {
         {
             response.body = text.into();
         }
+        if headers::is_explained(response.status, &response.headers)
+            && let Some(mask) = self.mask(function, outgoing)
+        {
+            let body = Box::pin(read_start(std::mem::take(&mut response.body))).await;
+            response.body = Bytes::from(mask.error(&mut response.headers, &body)).into();
+        }
         if outgoing.depth() > 0
             && let Some(delay) = delays.since(earlier_ms)
         {
@@ -142,6 +151,13 @@ impl Delivery {
         report_delay(outgoing, &mut response);
         response.body.attach_local_call(local_call);
         Ok(response)
+    }
+
+    /// Returns the mask for the secrets of the called function, if it has any.
+    #[cold]
+    fn mask(&self, function: Option<&FunctionName>, outgoing: &Outgoing) -> Option<Arc<Mask>> {
+        let of_hop = || path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok();
+        self.masks.get(&function.cloned().or_else(of_hop)?)
     }
 
     /// Removes hop-by-hop and gateway-only headers from a function's response, and adds this node's name.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use transport::Client;
 
 use crate::{
+    mask::Masks,
     request::{AttemptError, Outgoing},
     responses::BoxedResponse,
     send::{deliver::Delivery, forward::Forwarding},
@@ -25,9 +26,9 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>, client: Client) -> Self {
+    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>, masks: Masks, client: Client) -> Self {
         Self {
-            local: Delivery::new(node.clone(), loads),
+            local: Delivery::new(node.clone(), loads, masks),
             remote: Forwarding::new(node, client),
         }
     }

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
-    Message,
     backoff::Backoff,
     leader::sync::PROBLEM_PREFIX,
     memory::{
@@ -17,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    controllers::{Controllers, RESPONSE_TIMEOUT},
+    controllers::{Controllers, RESPONSE_TIMEOUT, Status},
     count::{
         counters::{Call, Demand},
         nested_call::NestedCall,
@@ -175,7 +174,7 @@ impl ReplicaWaits {
     }
 
     /// Waits until the leader reports why the function cannot run.
-    async fn problem(&self, entry: &Entry) -> Message {
+    async fn problem(&self, entry: &Entry) -> Status {
         let (mut pause, mut next_pause) = (FIRST_QUERY_DELAY, QUERY_BACKOFF.first);
         loop {
             let since = Instant::now();
@@ -195,7 +194,7 @@ impl ReplicaWaits {
     }
 
     /// Asks the leader for the function's status, which says what its replicas are waiting for.
-    async fn leader_status(&self, entry: &Entry) -> Option<Message> {
+    async fn leader_status(&self, entry: &Entry) -> Option<Status> {
         let path = format!("{PROBLEM_PREFIX}{}{STATUS_SUFFIX}", entry.function);
         timeout(PATIENCE / 2, self.controllers.query_leader(&path))
             .await

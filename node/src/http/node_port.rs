@@ -140,6 +140,13 @@ impl NodePort {
                 empty(StatusCode::FORBIDDEN)
             });
         }
+        if let Some(call) = path.strip_prefix(gateway::CALL_ERROR_PREFIX) {
+            if !self.gateway.routes().controllers.contains(&peer) {
+                return Ok(empty(StatusCode::FORBIDDEN));
+            }
+            let error = self.gateway.call_error(call);
+            return Ok(error.unwrap_or_else(|| empty(StatusCode::NOT_FOUND)));
+        }
         if path == LOGS_PATH {
             return Ok(self.stream_logs(peer, request).await);
         }

@@ -181,6 +181,47 @@ fn secret_stays_private_and_outlives_its_deletion_in_running_replicas() {
     a_node_can_fetch_only_the_secrets_of_its_own_functions(&demo);
     secret_values_do_not_leak_into_responses_events_or_files(&demo);
     running_replicas_keep_a_deleted_secret(&demo);
+    errors_and_logs_mask_a_secret(&demo);
+}
+
+fn errors_and_logs_mask_a_secret(demo: &Demo) {
+    let (owner, visitor) = (demo.client(), Client::new(&demo.portal));
+    create(&owner, "token", "hunter two/7f3a\n");
+    let code = "import urllib.parse
+key = open('/var/openfaas/secrets/token').read()
+def handle(event, context):
+    if event.body:
+        return {'statusCode': 500, 'body': key}
+    print('x' * 16_376 + key)
+    raise ValueError(urllib.parse.urlencode({'key': key}))";
+    let source = json!({"runtime": "python", "files": {"handler.py": code}});
+    demo.deploy(json!({"service": "raises", "source": source, "secrets": ["token"]}));
+    let hidden = visitor.get("/function/raises");
+    assert!(
+        hidden.status == 500 && !hidden.text().contains("key="),
+        "{hidden:?}"
+    );
+    let error = owner.get("/function/raises").text();
+    assert!(error.contains("line 7") && error.contains("key=***"), "{error}");
+    assert_eq!(
+        visitor.post("/function/raises", "chosen").text(),
+        "hunter two/7f3a\n"
+    );
+
+    // An image, whose process fails after it has written the secret to its log.
+    let process = "sh -c 'cat /var/openfaas/secrets/token >&2; exit 3'";
+    demo.deploy(json!({"service": "exits", "image": "bramble/sh:latest", "envProcess": process, "secrets": ["token"]}));
+    assert!(!visitor.get("/function/exits").text().contains("exit status"));
+    assert!(owner.get("/function/exits").text().contains("exit status 3"));
+
+    change(&owner, "token", "renewed");
+    for function in ["raises", "exits"] {
+        let log = demo.wait("the masked log", || {
+            let log = owner.get(&format!("/system/logs?name={function}")).text();
+            log.contains("***").then_some(log)
+        });
+        assert!(!log.contains("hunter") && !log.contains("/7f3a"), "{log}");
+    }
 }
 
 fn running_replicas_keep_a_deleted_secret(demo: &Demo) {

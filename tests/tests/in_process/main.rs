@@ -19,6 +19,7 @@ mod deploying;
 mod doctor;
 mod drafts;
 mod elections;
+mod errors;
 mod events;
 mod first_visit;
 mod founding;

@@ -4,6 +4,7 @@ import "../shell.js";
 import { $, h, list, notify, say, set, withCode } from "../dom.js";
 import { on } from "../live.js";
 import { Refusal, get, may, send } from "../api.js";
+import { showCallError } from "../call-error.js";
 import { bytes, called, count, pageOf, pageOfPi, status } from "../format.js";
 import { onDemand } from "../on-demand.js";
 import { settingsPanel } from "../controls/settings.js";
@@ -59,6 +60,7 @@ const spec = specForm($("spec"), { button: t("function.save"), locked: true, sen
 const triggers = triggersPanel({ ...full, path, save, reload: () => summary && details() });
 const settings = settingsPanel({ namespace, save });
 showPassedNotes();
+showCallError($("call-error"), full, path);
 const earlier = earlierFiles(full, fetchDetails);
 earlier.notice.classList.add("control-note");
 $("health-check-advice").after(earlier.notice);

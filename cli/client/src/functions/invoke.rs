@@ -5,20 +5,20 @@
 
 use std::{io::IsTerminal, path::PathBuf, time::Instant};
 
-use api::{FunctionName, protection::CALL_KEY_HEADER, text::hex};
+use api::{FunctionName, MessageId, protection::CALL_KEY_HEADER, text::hex};
 use bytes::Bytes;
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hmac::{Hmac, KeyInit, Mac};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::{BodyExt, Either, Full, StreamBody};
 use hyper::body::{Body as _, Frame};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::ReaderStream;
 
-use super::{deployment::pairs, protection};
+use super::{deployment::pairs, describe, protection};
 use crate::{
     api_client::{RequestBody, full_body, responding_node},
     connection::{
@@ -145,7 +145,11 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
         return Err(not_found_failure(&args, &name, &url).await);
     }
     let node = responding_node(response.headers());
-    let mut body = response.into_body();
+    let error = hidden_error(&args.function, &name, response.headers()).await;
+    let mut body = match error {
+        Some(error) => Either::Left(Full::new(error)),
+        None => Either::Right(response.into_body()),
+    };
     let mut last = None;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
@@ -181,6 +185,18 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
             connect::display_name(&name)
         )))
     }
+}
+
+/// Fetches the error that the gateway has replaced with a response with these headers, if the user may see it.
+async fn hidden_error(function: &Named, name: &FunctionName, headers: &HeaderMap) -> Option<Bytes> {
+    let id = MessageId::from_header(headers.get(api::message::HEADER)?.as_bytes())?;
+    let call = headers
+        .get("x-call-id")
+        .filter(|_| id.id == "gateway.hidden-error")?;
+    let path = format!("{}/errors/{}", describe::path(name), call.to_str().ok()?);
+    let api = function.target.connect(None).await.ok()?;
+    let error: serde_json::Value = api.get(&path).await.ok()?;
+    Some(error["text"].as_str()?.to_owned().into())
 }
 
 /// Returns the failure for a 404 from the gateway.

@@ -2,6 +2,7 @@
 //! these responses, but pass an empty `LeaderMemory`.
 
 mod about;
+pub mod causes;
 mod deployment;
 mod engine;
 mod fallback;
@@ -243,7 +244,7 @@ const LASTING_FAILURE: Duration = Duration::from_secs(15);
 /// The time allowed for a function update to stop old replicas to make room for new ones.
 const UPDATE_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Returns a message if no replica of the function `name` is likely to serve soon. `wall` is the leader's clock.
+/// Returns its status if no replica of the function `name` is likely to serve soon. `wall` is the leader's clock.
 pub fn problem(
     state: &State,
     memory: &LeaderMemory,
@@ -252,7 +253,7 @@ pub fn problem(
 ) -> Option<Message> {
     let function = state.function(name)?;
     if memory.start_blocker(state, function).is_some() {
-        return Some(status_for_callers(state, memory, name));
+        return Some(status_text(state, memory, name));
     }
     let mut running = state
         .replicas_of(name)
@@ -285,7 +286,7 @@ pub fn problem(
             return None;
         }
     }
-    Some(status_for_callers(state, memory, name))
+    Some(status_text(state, memory, name))
 }
 
 /// Whether the function has a fallback that is not running yet, and that a node could take.
@@ -300,33 +301,9 @@ fn can_fall_back(state: &State, memory: &LeaderMemory, function: &Function) -> b
             .is_some_and(|request| refusals(request).len() < state.nodes().len())
 }
 
-/// The ids of the messages that reveal nothing about a function's code or output.
-const PUBLIC_MESSAGE_IDS: [&str; 5] = [
-    "status.blocked",
-    "status.docker-down",
-    "status.ready",
-    "status.unplaceable",
-    "status.no-nodes",
-];
-
-/// Describes a function's status for anyone who calls it.
-pub fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
-    let mut sentences = sentences(state, memory, name);
-    let all = sentences.len();
-    if is_private_function(state, name) {
-        sentences.retain(|sentence| {
-            sentence
-                .id()
-                .is_some_and(|id| PUBLIC_MESSAGE_IDS.contains(&&*id.id))
-        });
-    }
-    if sentences.len() < all {
-        sentences.push(message!(
-            "privacy.see-page",
-            "Its owner can see the details on its page."
-        ));
-    }
-    Message::join(" ", sentences)
+/// Returns the [`sentences`] of the function `name` as one text, which is only for its owners.
+pub fn status_text(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
+    Message::join(" ", sentences(state, memory, name))
 }
 
 /// The maximum number of warnings about ignored settings in a function's status.

@@ -40,6 +40,8 @@ use crate::request::Request;
 /// A response header that names the platform component that caused an error, so that callers know the function is not
 /// at fault.
 pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
+/// A response header that makes gateways hide the explanation of a failure from callers other than the function's owners.
+const FAILED: Name = Name::new("x-function-failed");
 const DURATION: Name = Name::new("x-duration-seconds");
 
 /// The implementation of the configured watchdog mode.
@@ -111,9 +113,10 @@ fn set_duration(headers: &mut Headers, started: Instant) {
     headers.insert(DURATION, text);
 }
 
-/// Builds a plain-text error response with `X-Duration-Seconds`.
+/// Builds the response that explains why the function failed, with `X-Duration-Seconds`.
 fn timed_error_response(status: StatusCode, message: impl Display, started: Instant) -> Response<Content> {
     let mut response = error_response(status, message);
+    response.headers.append(FAILED, "true");
     set_duration(&mut response.headers, started);
     response
 }

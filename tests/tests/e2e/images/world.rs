@@ -132,7 +132,9 @@ impl World {
     }
 
     pub(crate) fn client(&self, node: usize) -> Client {
-        Client::new(&format!("http://{}", self.nodes[node].http)).signed_in("admin", PASSWORD)
+        Client::new(&format!("http://{}", self.nodes[node].http))
+            .signed_in("admin", PASSWORD)
+            .showing_errors()
     }
 
     /// Runs a `bramble` command against a node. Returns whether it succeeded, and its output.

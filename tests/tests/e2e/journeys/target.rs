@@ -90,7 +90,7 @@ impl Target {
     }
 
     pub(super) fn admin(&self) -> Client {
-        self.visitor().signed_in("admin", &self.password)
+        self.visitor().signed_in("admin", &self.password).showing_errors()
     }
 
     /// Waits until `check` succeeds. On a timeout, the failure message lists the bramble's latest events.

@@ -8,6 +8,12 @@ const { TEXT } = require("./response.js");
 /** @typedef {import("./response.js").Reply} Reply */
 
 /**
+ * The header that makes gateways hide a response from callers other than the function's owners.
+ * @type {[string, string]}
+ */
+const FAILED = ["x-function-failed", "true"];
+
+/**
  * Returns the innermost line of the function's own code in a stack.
  * @param {unknown} stack
  * @returns {Place | undefined}
@@ -41,7 +47,7 @@ function failure(status, error, place) {
   const sentence = isPlain ? String(error.message) : `${error.name}: ${error.message}`;
   const translation = translationOf(error);
   /** @type {[string, string][]} */
-  const headers = [["content-type", TEXT]];
+  const headers = [["content-type", TEXT], FAILED];
   if (place) headers.push(["x-function-error", place.join(":")]);
   if (translation) headers.push(["x-function-error-i18n", translation]);
   const start = place ? `${place[0]}, line ${place[1]}: ` : "";
@@ -92,4 +98,4 @@ function itemFailure(error, item) {
   return { reason: reason.slice(0, 1000), item: shown(item).slice(0, 60), place: placeIn(Object(error).stack) };
 }
 
-module.exports = { placeIn, shown, itemFailure, failure, explained, timedOut };
+module.exports = { FAILED, placeIn, shown, itemFailure, failure, explained, timedOut };

@@ -46,7 +46,9 @@ function refuse(call, reason, { isExpress }) {
   if (reason instanceof Error && !isExpress) return call.fail(reason, status);
   call.report(reason);
   const text = reason instanceof Error ? String(reason) : require("./failures.js").shown(reason);
-  call.respond(replyOf(isExpress ? text : `${text}\n`, { statusCode: status, headerValues: isExpress ? {} : { "content-type": TEXT } }, isExpress ? "node22" : ""));
+  const reply = replyOf(isExpress ? text : `${text}\n`, { statusCode: status, headerValues: isExpress ? {} : { "content-type": TEXT } }, isExpress ? "node22" : "");
+  // The handler has chosen the words of any other reason.
+  call.respond(reason instanceof Error ? { ...reply, headers: [...reply.headers, require("./failures.js").FAILED] } : reply);
 }
 
 /**

@@ -47,7 +47,7 @@ def error_type(error: BaseException) -> str:
 
 def explained(status: int, place: "Place | None", reason: "Mistake | str", log: "Log | None" = None) -> tuple[str, bytes]:
     """Returns a response with the reason and, if it is known, the line."""
-    head = f"{status}\ncontent-type: {TEXT}"
+    head = f"{status}\ncontent-type: {TEXT}\nx-function-failed: true"
     if isinstance(reason, Mistake):
         values = {name: str(value)[:MAX_VALUE] for name, value in reason.values.items()}
         head += translation(f"python.{reason.key}", values)

@@ -94,7 +94,7 @@ def work(kind: int, number: int, head: str, body: bytes, log: calls.Log) -> tupl
             log.finish_lines()
             return failed(error, handle)
         except Exception:
-            return "500", f"{type(error).__name__}\n".encode()
+            return "500\nx-function-failed: true", f"{type(error).__name__}\n".encode()
     finally:
         call.head = ""
         calls.flush()

@@ -171,7 +171,10 @@ impl Failure {
 
     /// Converts this failure to a response frame, as if an interpreter had sent it.
     pub(super) fn frame(&self) -> Frame {
-        let mut head = format!("{}\ncontent-type: text/plain; charset=utf-8", self.status());
+        let mut head = format!(
+            "{}\ncontent-type: text/plain; charset=utf-8\nx-function-failed: true",
+            self.status()
+        );
         if matches!(self, Self::NotReadyForItem | Self::VersionGone) {
             // This header signals to the job's coordinator that the item has not run.
             head.push_str("\nx-openfaas-internal: faas-middleware");

@@ -1,0 +1,119 @@
+//! Removes the cause of a failure from what is shown to those who may not change the function. A cause can quote the
+//! function's code, its output and its callers' data.
+
+use api::{FunctionName, Message, message, v1};
+
+use super::sentences;
+use crate::{leader::memory::LeaderMemory, state::State};
+
+/// The ids of the sentences of a status that any caller may see. They describe the bramble, and not the function.
+const FOR_CALLERS: [&str; 9] = [
+    "status.blocked",
+    "status.docker-down",
+    "status.docker-starts-hang",
+    "status.looking-up-image",
+    "status.no-nodes",
+    "status.older-version",
+    "status.ready",
+    "status.scaled-to-zero",
+    "status.unplaceable",
+];
+
+/// The ids of the sentences of a status that give a cause.
+const WITH_CAUSE: [&str; 7] = [
+    "status.calls-failing",
+    "status.failing-because",
+    "status.replica-starting-because",
+    "status.update-failed",
+    "status.update-failed-but-serving",
+    "status.update-not-ready-because",
+    "status.waiting-for-image",
+];
+
+/// The phrases of the events that give a cause. Events are matched by text, because stored ones may have lost their id.
+const EVENTS_WITH_CAUSE: [&str; 5] = [
+    " are failing.",
+    " does not work, so ",
+    " failed on ",
+    " is waiting for its image: ",
+    " reported an error: ",
+];
+
+fn has_id(sentence: &Message, ids: &[&str]) -> bool {
+    sentence.id().is_some_and(|id| ids.contains(&&*id.id))
+}
+
+/// The sentence that replaces a cause.
+pub fn withheld() -> Message {
+    message!(
+        "privacy.cause-withheld",
+        "Only users who can change this function can see the details."
+    )
+}
+
+/// Returns the status of the function `name` for any caller, or `None` if they may see all of it.
+pub fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<Message> {
+    let all = sentences(state, memory, name).into_iter();
+    let (public, private): (Vec<_>, Vec<_>) = all.partition(|sentence| has_id(sentence, &FOR_CALLERS));
+    (!private.is_empty()).then(|| Message::join(" ", public.into_iter().chain([withheld()])))
+}
+
+/// Returns the text that replaces an event about `function`, if the event gives a cause.
+pub(crate) fn event_text(function: &str, text: &str) -> Option<Message> {
+    let has_cause = EVENTS_WITH_CAUSE.iter().any(|phrase| text.contains(phrase));
+    has_cause.then(|| {
+        message!(
+            "privacy.event-withheld",
+            "{function} has failed. Only users who can change it can see why.",
+            function
+        )
+    })
+}
+
+/// Returns `event` without a cause.
+pub fn event(event: v1::Event) -> v1::Event {
+    let text = (event.function.as_ref()).and_then(|function| event_text(function, &event.text));
+    v1::Event {
+        text: text.unwrap_or(event.text),
+        ..event
+    }
+}
+
+fn sentence(sentence: Message) -> Message {
+    if has_id(&sentence, &WITH_CAUSE) {
+        withheld()
+    } else {
+        sentence
+    }
+}
+
+/// Returns `summary` without causes.
+pub fn summary(summary: v1::FunctionSummary) -> v1::FunctionSummary {
+    v1::FunctionSummary {
+        sentence: sentence(summary.sentence),
+        error: None,
+        ..summary
+    }
+}
+
+/// Returns `function` without causes.
+pub fn function(mut function: v1::Function) -> v1::Function {
+    for sentences in [&mut function.sentences, &mut function.why] {
+        *sentences = sentences.drain(..).map(sentence).collect();
+        sentences.dedup();
+    }
+    for placement in &mut function.placements {
+        if !has_id(
+            &placement.reason,
+            &["status.node-offline", "status.node-switched-off"],
+        ) {
+            placement.reason = Message::default();
+        }
+    }
+    v1::Function {
+        error: None,
+        error_response: None,
+        events: function.events.into_iter().map(event).collect(),
+        ..function
+    }
+}
