@@ -74,7 +74,7 @@ kinds! {
         AppStopped "app-stopped",
         AppCrashing "app-crashing",
         AppCopies "app-copies",
-        AppExposed "app-exposed",
+        AppAccessClosed "app-access-closed",
         AppImagesDiffer "app-images-differ",
         AppNotBackedUp "app-not-backed-up",
         StandbyFailing "standby-failing",

@@ -20,23 +20,18 @@ use super::{
     relay::{Party, Target},
     udp,
 };
+use crate::discovery::interfaces::addresses_of;
 
-/// How often to check for new IP addresses, when a port has to be bound to each of the node's addresses separately.
+/// How often to check for new IP addresses, when a port is bound to single addresses.
 const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the addresses at which other computers reach this node.
 fn own_addresses() -> Vec<Option<IpAddr>> {
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    let usable = interfaces
-        .map(|interface| interface.ip())
-        .filter(|address| match address {
-            IpAddr::V4(address) => !address.is_loopback(),
-            IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
-        });
-    usable.map(Some).collect()
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    addresses_of(&interfaces).map(Some).collect()
 }
 
-/// Keeps a listener on each of the `addresses` for every published port.
+/// Keeps a listener on each of the `addresses` for every published port, or on the port's own address while this node has it.
 pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
     let mut updates = shared.orders.subscribe();
     let mut listeners: BTreeMap<(Port, Option<IpAddr>), (Target, AbortOnDropHandle<()>)> = BTreeMap::new();
@@ -44,11 +39,13 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
         let orders = updates.borrow_and_update().clone().unwrap_or_default();
         let mut wanted = BTreeMap::new();
         for (app, route) in &orders.routes {
-            for (service, port) in route
-                .services
-                .iter()
-                .flat_map(|(name, service)| service.ports.iter().map(move |port| (name, port)))
-            {
+            for (service, port) in route.services.iter().flat_map(|(name, service)| {
+                service
+                    .ports
+                    .iter()
+                    .chain(&service.bound_ports)
+                    .map(move |port| (name, port))
+            }) {
                 let target = Target {
                     app: app.clone(),
                     service: service.clone(),
@@ -73,6 +70,10 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
         let (mut blocked, mut pause) = (BTreeSet::new(), Duration::MAX);
         for (port, target) in wanted {
             let mut pending = addresses.to_vec();
+            if port.address.is_some() {
+                pending = Vec::from_iter(own.contains(&port.address).then_some(port.address));
+                pause = pause.min(ADDRESS_CHECK_INTERVAL);
+            }
             while let Some(address) = pending.pop() {
                 if listeners.contains_key(&(port, address)) {
                     continue;

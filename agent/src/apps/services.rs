@@ -10,6 +10,7 @@ use api::{
     Message, ToMessage,
     apps::{
         Model, Mount, MountSource, Service, Volume, image_volume_stem,
+        networks::AppNetwork,
         sync::{Order, ServiceReport},
     },
 };
@@ -132,8 +133,11 @@ impl Resolved {
             Some(grant) => fingerprint(&(settings, grant)),
             None => settings,
         };
-        // Every service joins the internal network, if there is one.
-        let settings = if self.model.has_internal_services() {
+        // A service's networks also depend on the other services.
+        let settings = if self.model.separates_services() {
+            let networks = self.model.networks_of(service).into_iter();
+            fingerprint(&(settings, Vec::from_iter(networks.map(AppNetwork::suffix))))
+        } else if self.model.has_internal_services() {
             format!("{settings}-internal")
         } else {
             settings

@@ -91,7 +91,22 @@ pub(crate) struct Subnet {
 
 /// Returns the subnets of this machine's Ethernet and Wi-Fi interfaces, the best first.
 pub(crate) fn subnets() -> Vec<Subnet> {
-    let mut interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    subnets_of(if_addrs::get_if_addrs().unwrap_or_default())
+}
+
+/// Returns the addresses on which a port can be published.
+pub(crate) fn addresses_of(interfaces: &[Interface]) -> impl Iterator<Item = IpAddr> {
+    interfaces
+        .iter()
+        .map(Interface::ip)
+        .filter(|address| match address {
+            IpAddr::V4(address) => !address.is_loopback(),
+            IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
+        })
+}
+
+/// Like [`subnets`], for interfaces that have already been listed.
+pub(crate) fn subnets_of(mut interfaces: Vec<Interface>) -> Vec<Subnet> {
     interfaces.retain(|interface| is_lan(&interface.name));
     interfaces.sort_by_cached_key(preference);
     let subnets = interfaces.into_iter().filter_map(|interface| {

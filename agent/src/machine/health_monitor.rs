@@ -28,7 +28,7 @@ use tracing::{info, warn};
 
 use crate::{
     config::AgentConfig,
-    discovery::interfaces::subnets,
+    discovery::interfaces::{addresses_of, subnets_of},
     engine::cpu_group::CpuGroup,
     machine::{
         shortage::{MemoryMonitor, MemoryReading},
@@ -97,6 +97,8 @@ impl HealthMonitor {
         self.history.record(readings.power, now);
         let simulated = self.config.virtual_board.as_ref();
         let available = Memory::from_bytes(readings.memory_available_bytes);
+        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+        let addresses = addresses_of(&interfaces).collect();
         let mut vitals = NodeVitals {
             uptime_s: readings.uptime_s,
             load: readings.load,
@@ -104,7 +106,11 @@ impl HealthMonitor {
             disk_total_bytes: readings.disk_total_bytes,
             disk_free_bytes: readings.disk_free_bytes,
             temperature_c: readings.temperature_c,
-            subnets: subnets().into_iter().map(|subnet| subnet.network).collect(),
+            addresses,
+            subnets: subnets_of(interfaces)
+                .into_iter()
+                .map(|subnet| subnet.network)
+                .collect(),
             ..NodeVitals::default()
         };
         if self.config.has_own_hardware() {

@@ -9,6 +9,7 @@ pub mod files;
 pub mod losses;
 mod model;
 pub mod names;
+pub mod networks;
 pub mod rights;
 pub mod sync;
 mod volumes;
@@ -36,6 +37,12 @@ pub const MAX_SERVICES: usize = 32;
 
 /// The maximum number of ports that an app publishes. Every node listens on each of them.
 pub const MAX_PORTS: usize = 128;
+
+/// The maximum number of Docker networks that an app needs. Each takes a subnet, of which Docker has 30 by default.
+pub const MAX_NETWORKS: usize = 16;
+
+/// The maximum number of override files in a project.
+pub const MAX_OVERRIDES: usize = 8;
 
 /// The maximum size of a project's Compose file, variables and other files together.
 pub const MAX_PROJECT_BYTES: usize = 512 << 10;
@@ -68,6 +75,9 @@ pub const MOSQUITTO_IMAGE: &str = "bramble/mosquitto:latest";
 pub struct Project {
     /// The text of the Compose file.
     pub compose: String,
+    /// Further Compose files, which are merged into the first in this order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<Override>,
     /// The values for `${VARIABLE}`. They take precedence over those in the file `.env`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub variables: BTreeMap<String, String>,
@@ -77,6 +87,22 @@ pub struct Project {
     /// The empty folders next to the Compose file, by relative path.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub empty_folders: BTreeSet<String>,
+}
+
+/// A file such as `compose.override.yaml`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Override {
+    /// The file's name, without a folder.
+    pub name: String,
+    /// The file's text.
+    pub compose: String,
+}
+
+impl fmt::Debug for Override {
+    /// Omits the text, which may include passwords.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Override").field(&self.name).finish()
+    }
 }
 
 impl Project {
@@ -91,7 +117,16 @@ impl Project {
             .iter()
             .map(|(path, file)| path.len() + file.content.len());
         let folders = self.empty_folders.iter().map(String::len);
-        self.compose.len() + variables.chain(files).chain(folders).sum::<usize>()
+        let overrides = self
+            .overrides
+            .iter()
+            .map(|file| file.name.len() + file.compose.len());
+        self.compose.len()
+            + variables
+                .chain(files)
+                .chain(folders)
+                .chain(overrides)
+                .sum::<usize>()
     }
 }
 

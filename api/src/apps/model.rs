@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    net::IpAddr,
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -26,11 +27,6 @@ impl Model {
     /// Returns the right that the app needs. Its services never need different ones.
     pub fn network_right(&self) -> Option<NetworkRight> {
         self.services.values().find_map(|service| service.network_right)
-    }
-
-    /// Whether the app needs a second network, from which nothing else can be reached.
-    pub fn has_internal_services(&self) -> bool {
-        self.services.values().any(|service| service.is_internal)
     }
 }
 
@@ -68,13 +64,16 @@ pub struct Service {
     pub network_of: Option<String>,
     /// Whether the service has `network_mode: none`.
     pub no_network: bool,
-    /// Whether all of the service's networks are `internal`, so that it can reach only the app's other services.
+    /// Whether all of the service's networks are `internal`, so that it can reach only the services on them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_internal: bool,
+    /// The networks that the service joins. Empty for all services of an app if they can all reach each other.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub networks: BTreeSet<String>,
     /// The right that the service needs. The app does not start until an admin has granted it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network_right: Option<NetworkRight>,
-    /// The service's published ports. They are reachable on every node.
+    /// The service's published ports.
     pub ports: Vec<Port>,
     /// Entries of the form `NAME:ADDRESS`.
     pub extra_hosts: Vec<String>,
@@ -160,13 +159,16 @@ pub struct Build {
 /// A published port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Port {
-    /// The port on every node. In a [`Model`], 0 lets the bramble choose one.
+    /// The port on the nodes. In a [`Model`], 0 lets the bramble choose one.
     pub published: u16,
     /// The port in the container.
     pub target: u16,
     /// The protocol.
     #[serde(default)]
     pub protocol: Protocol,
+    /// The only address on which the port is published. If omitted, it is published on every address of every node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
 }
 
 /// The ports that a node's own system may use: SSH, the portal, other nodes, metrics, DHCP, mDNS and LLMNR.

@@ -105,7 +105,8 @@ pub fn web_target<'a>(
     }
 }
 
-/// Returns the service and the published port that most likely serve the app's web interface.
+/// Returns the service and the published port that most likely serve the app's web interface. A port on one address
+/// is never chosen, because names work on all of them.
 fn web_port<'a>(
     app: &str,
     services: impl IntoIterator<Item = (&'a String, &'a Vec<Port>)>,
@@ -114,6 +115,7 @@ fn web_port<'a>(
         .into_iter()
         .flat_map(|(service, ports)| ports.iter().map(move |port| (service.as_str(), *port)));
     ports
+        .filter(|(_, port)| port.address.is_none())
         .filter(|(_, port)| port.protocol == Protocol::Tcp && !NOT_HTTP.contains(&port.target))
         .min_by_key(|(service, port)| {
             (
@@ -157,6 +159,7 @@ mod tests {
     /// Returns the chosen web service and port for the app `shop`, whose services publish these container ports.
     fn chosen(services: &[(&str, &[u16])]) -> Option<String> {
         let port = |target: &u16| Port {
+            address: None,
             published: 30000,
             target: *target,
             protocol: if *target == 7 {

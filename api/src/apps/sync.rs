@@ -370,8 +370,11 @@ impl Route {
 pub struct ServiceRoute {
     /// The virtual address at which functions reach the service.
     pub address: Ipv4Addr,
-    /// The service's published ports.
+    /// The ports that are published on every address.
     pub ports: Vec<Port>,
+    /// The ports that are published on one address. They are listed apart, so that a node with 0.10 opens none of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bound_ports: Vec<Port>,
 }
 
 /// A request for an app's output.

@@ -256,6 +256,9 @@ pub struct NodeVitals {
     /// The subnets of the node's Ethernet and Wi-Fi interfaces. Versions before 0.10 omit this field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub subnets: BTreeSet<crate::access::namespaces::Network>,
+    /// The addresses to which apps can bind ports. Versions before 0.11 omit this field.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub addresses: BTreeSet<std::net::IpAddr>,
 }
 
 #[cfg(test)]

@@ -87,9 +87,6 @@ pub struct App {
     /// The app does not run until an admin changes its images, uses an earlier copy, or starts it and confirms.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_images: BTreeMap<String, String>,
-    /// Set if the app has more access than its Compose file allows. POST `/api/v1/apps/{name}/close` ends that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exposure: Option<Reason>,
     /// The network right that the app needs or has, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<AppNetwork>,
@@ -134,7 +131,7 @@ pub struct AppNames {
     pub settings: NameSettings,
     /// The published ports that can be chosen.
     pub published_ports: BTreeSet<WebPort>,
-    /// The other ports that can be chosen. The Compose file binds them only to a loopback or private address.
+    /// The other ports that can be chosen. The Compose file binds them to one address, such as 127.0.0.1.
     pub loopback_ports: BTreeSet<WebPort>,
 }
 
@@ -341,7 +338,10 @@ pub struct AppCheck {
     pub accepted: bool,
     /// The name that `COMPOSE_PROJECT_NAME` or the Compose file gives the app, if any.
     pub name: Option<String>,
-    /// The parts of the Compose file that Bramble rejects, ignores or changes, sorted by line.
+    /// The names of the override files that were merged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub merged: Vec<String>,
+    /// The parts of the Compose files that Bramble rejects, ignores or changes, sorted by file and line.
     pub findings: Vec<Finding>,
     /// The ways in which the app as a whole will behave differently than under Docker Compose. Only for accepted apps.
     #[serde(default)]
@@ -364,6 +364,9 @@ pub struct AppCheck {
 /// A remark about one line of a Compose file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
+    /// The name of the override file that has the line. Omitted for the Compose file itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// The line number, starting at 1. Null if the finding concerns the whole project.
     pub line: Option<u32>,
     /// The key, such as `services.db.privileged`.

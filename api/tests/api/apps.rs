@@ -23,6 +23,7 @@ const PORT: Port = Port {
     published: 5000,
     target: 53,
     protocol: Protocol::Udp,
+    address: None,
 };
 
 fn copy(number: u64) -> Generation {
@@ -119,6 +120,7 @@ fn sync_response() -> AppSyncResponse {
     let service = ServiceRoute {
         address: [198, 18, 1, 1].into(),
         ports: vec![PORT],
+        bound_ports: Vec::new(),
     };
     let route = Route {
         node,

@@ -131,6 +131,7 @@ fn sync_requests_match_their_golden_files() {
             calls: BTreeMap::new(),
             name: None,
             subnets: BTreeSet::new(),
+            addresses: BTreeSet::new(),
             load: 0.25,
             memory_available: Memory::from_mib(700),
             shortage: Shortage::None,

@@ -90,14 +90,9 @@ pub(super) async fn read(
         .as_deref()
         .map(|name| apps.volumes_in_use(name, copy))
         .unwrap_or_default();
-    let subnets = {
-        let state = apps.bramble.state();
-        cluster::apps::exposure::subnets(apps.bramble.memory().nodes(&state))
-    };
-    let surroundings = compose::Surroundings { volumes, subnets };
     let reading = tokio::task::spawn_blocking(move || {
         (
-            compose::read_for_bramble(name.as_deref(), &project, surroundings),
+            compose::read_for_bramble(name.as_deref(), &project, volumes),
             project,
         )
     });
@@ -112,15 +107,24 @@ pub(super) fn refusal(check: v1::AppCheck) -> ApiError {
         .findings
         .into_iter()
         .filter(|finding| matches!(finding.verdict, Verdict::Refused | Verdict::Missing));
-    let lines = findings.take(20).map(|finding| match finding.line {
-        Some(line) => message!(
-            "yaml.at-line",
-            "line {line}: {problem}",
-            line,
-            problem = finding.reason
-        ),
-        None => finding.reason.message(),
-    });
+    let lines = findings
+        .take(20)
+        .map(|finding| match (finding.file, finding.line) {
+            (Some(file), Some(line)) => message!(
+                "apps.in-file",
+                "{file}, line {line}: {problem}",
+                file,
+                line,
+                problem = finding.reason
+            ),
+            (None, Some(line)) => message!(
+                "yaml.at-line",
+                "line {line}: {problem}",
+                line,
+                problem = finding.reason
+            ),
+            (_, None) => finding.reason.message(),
+        });
     ApiError::bad_request(Message::join("\n", lines))
 }
 
@@ -174,12 +178,7 @@ async fn deploy(
     } else {
         StatusCode::CREATED
     };
-    let notes = notes
-        .into_iter()
-        .chain(reading.notes)
-        .chain(reminder)
-        .map(Into::into)
-        .collect();
+    let notes = notes.into_iter().chain(reminder).map(Into::into).collect();
     Ok((
         status,
         Json(v1::App {
@@ -240,17 +239,32 @@ impl Apps {
                 "apps need version 0.7 on every controller; finish updating the bramble first"
             )));
         }
+        let mut closed = Vec::new();
         if deployment.restored_bytes.is_none() {
             self.inherit_projects(name, &mut deployment.definition);
+        } else {
+            // The backup may be from a release that ignored some of the file's limits.
+            (deployment.definition, closed) = super::limits::apply(name, deployment.definition).await?;
         }
         let with_ports = |state: &cluster::State| {
             let mut outline = Outline::of(&deployment.definition.model);
+            outline.limits.closed = closed.iter().cloned().map(Into::into).collect();
             let notes = release_configured_ports(state, &mut outline);
             ports::reclaim(state, name, &mut outline, &deployment.ports);
             ports::assign(state, name, &mut outline);
             (outline, notes)
         };
         let (outline, mut notes) = with_ports(&bramble.state());
+        let has_overrides = !deployment.definition.project.overrides.is_empty();
+        if has_overrides || outline.release() == Release::V0_11 {
+            bramble.require_controllers(Release::V0_11)?;
+            if !bramble.all_controllers_have(Release::V0_11) {
+                return Err(ApiError::unavailable(message!(
+                    "apps.limits-during-update",
+                    "override files and limits on access need version 0.11 on every controller; finish updating the bramble first"
+                )));
+            }
+        }
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
         let images = self
             .find_images(
@@ -404,7 +418,7 @@ impl Apps {
 
 /// Marks an app's ports for automatic assignment if they clash with the port for public functions or a node-to-node
 /// port. Returns a note for each such port. The Compose reader has already done the same for Bramble's fixed ports.
-fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
+pub(super) fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
     let node_ports = state.nodes().values().map(|node| node.facts.address.port());
     let configured: BTreeSet<_> = node_ports.chain(state.gateway().public_port).collect();
     let mut notes = Vec::new();

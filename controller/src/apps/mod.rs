@@ -6,8 +6,8 @@ mod backup;
 mod copies;
 mod deploy;
 mod exclusions;
-mod exposure;
 mod http;
+mod limits;
 mod logs;
 mod names;
 mod orders;
@@ -52,6 +52,7 @@ pub(crate) struct Apps {
     bulk: Client,
     log_streams: Permits,
     sessions: Permits,
+    checked: limits::Checked,
 }
 
 provides!(Apps { bramble: Bramble });
@@ -65,6 +66,7 @@ impl Apps {
             bulk: bulk.clone(),
             log_streams: Permits::new(logs::MAX_STREAMS),
             sessions: Permits::new(access::MAX_SESSIONS),
+            checked: limits::Checked::default(),
         }
     }
 
@@ -79,7 +81,6 @@ impl Apps {
                 deploy::routes(),
                 update::routes(),
                 exclusions::routes(),
-                exposure::routes(),
                 logs::routes(),
                 names::routes(),
                 rights::routes(),
@@ -94,7 +95,7 @@ impl Apps {
         vec![NodeRoute::exact(SYNC_PATH, self, orders::sync)]
     }
 
-    /// Runs the app planner, and looks for missing images and for unwanted access, until `stop` is cancelled.
+    /// Runs the app planner, and looks for missing images, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let planner = run_while_leading(
             &self.bramble,
@@ -102,8 +103,7 @@ impl Apps {
             Planner(self, Trials::default(), Ages::default()),
         );
         let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
-        let inspector = run_while_leading(&self.bramble, stop, exposure::Inspector(self));
-        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder), Box::pin(inspector)) })
+        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) })
             .await;
     }
 

@@ -90,7 +90,7 @@ async fn set(
 }
 
 impl Apps {
-    /// Reads the loopback ports from the app's Compose file, because its stored model omits them.
+    /// Reads the ports on one address from the app's Compose file, because its stored model omits loopback ports.
     async fn loopback_ports(&self, name: &str) -> Result<BTreeSet<WebPort>, ApiError> {
         let project = {
             let state = self.bramble.state();
@@ -131,6 +131,9 @@ impl Apps {
         let state = self.bramble.state();
         let names = &state.apps().get(name)?.names;
         let service = &names.port.as_ref()?.service;
+        if model.internal_services().contains(service) {
+            return None;
+        }
         let published = [(service.clone(), model.services.get(service)?.ports.clone())].into();
         settings::reminder(name, names, &published)
     }

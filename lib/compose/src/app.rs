@@ -1,15 +1,15 @@
 //! Parses the top level of a Compose file, and checks the rules that involve several services.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api::{
     Message,
-    apps::{MAX_PORTS, MAX_PROJECT_BYTES, MAX_SERVICES, Model},
+    apps::{MAX_OVERRIDES, MAX_PORTS, MAX_PROJECT_BYTES, MAX_SERVICES, Model},
     message,
 };
 
 use crate::{
-    extends, folders,
+    extends, folders, merge,
     messages::{cycle, too_large},
     paths,
     reader::Reader,
@@ -40,7 +40,8 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
         services: services.keys().copied().collect(),
         volumes: folders::Volumes::declared(reader, &root),
         links: Vec::new(),
-        ports: BTreeSet::new(),
+        ports: Vec::new(),
+        networks: BTreeMap::new(),
         port_count: 0,
     };
     let mut model = Model::default();
@@ -62,6 +63,12 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
     }
     let order = start_order(&model);
     service::rights::combine(reader, root.get("services")?, &mut model, &order);
+    service::topology::assign(
+        reader,
+        root.get("networks").unwrap_or(&root),
+        &scope.networks,
+        &mut model,
+    );
     let order = start_order(&model);
     if let Some((_, node)) = services
         .iter()
@@ -89,7 +96,7 @@ fn report_unused(reader: &mut Reader, root: &Node) {
     }
 }
 
-/// Checks the project, then parses and interpolates its Compose file.
+/// Checks the project, then parses, interpolates and merges its Compose files.
 fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
     let (project, whole) = (reader.project, Node::default());
     let env_file = Node {
@@ -133,26 +140,7 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
         );
         return None;
     }
-    let parsed = yaml::parse(&project.compose);
-    let mut root = parsed
-        .map_err(|(line, reason)| {
-            reader.refuse(
-                &Node {
-                    line,
-                    ..Node::default()
-                },
-                reason,
-            )
-        })
-        .ok()?;
-    if !matches!(root.get("services").map(|node| &node.value), Some(yaml::Value::Map(map)) if !map.is_empty())
-    {
-        match root.get("include") {
-            Some(include) => reader.refuse(include, extends::other_file()),
-            None => reader.refuse(&whole, no_services()),
-        }
-        return None;
-    }
+    let documents = parse(reader)?;
     reader
         .values
         .entry("PWD".to_owned())
@@ -165,7 +153,11 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
                 .filter(|(name, _)| !project.variables.contains_key(name)),
         );
     }
-    if let Some(mut node) = root.get("name").cloned() {
+    let own_name = documents.iter().rev().find_map(|document| document.get("name"));
+    if let Some(mut node) = own_name
+        .filter(|node| node.tag != Some(yaml::Tag::Reset))
+        .cloned()
+    {
         reader.interpolate(&mut node, "name".to_owned())?;
         reader.check.name = reader.string(&node);
     }
@@ -174,11 +166,69 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
     reader.check.name = own_name.map(|name| name.to_ascii_lowercase().replace('_', "-"));
     let name = name.or(reader.check.name.as_deref()).unwrap_or("app").to_owned();
     reader.values.insert(NAME_VARIABLE.to_owned(), name);
-    reader.interpolate(&mut root, String::new())?;
+    let mut root = Node::default();
+    for mut document in documents {
+        reader.interpolate(&mut document, String::new())?;
+        extends::resolve_all(reader, &mut document);
+        root = merge::merge(reader, &[], root, document);
+        merge::finish(&mut root);
+    }
+    if root
+        .get("services")
+        .is_none_or(|services| services.fields().next().is_none())
+    {
+        match root.get("include") {
+            Some(include) => reader.refuse(include, extends::other_file()),
+            // Otherwise, the services were removed because their `extends` was refused.
+            None if !reader.has_refused() => reader.refuse(&whole, no_services()),
+            None => {}
+        }
+        return None;
+    }
     for provided in ["PWD", NAME_VARIABLE] {
         reader.variables.remove(provided);
     }
     Some(root)
+}
+
+/// Returns the YAML documents of the Compose file and its override files, in the order in which they are merged.
+fn parse(reader: &mut Reader) -> Option<Vec<Node>> {
+    let project = reader.project;
+    let is_valid = |name: &str| name.len() <= 255 && paths::is_inside(name) && !name.contains('/');
+    if project.overrides.len() > MAX_OVERRIDES || !project.overrides.iter().all(|file| is_valid(&file.name)) {
+        let reason = message!(
+            "compose.invalid-overrides",
+            "an app can have at most {limit} override files, each with a name such as compose.override.yaml",
+            limit = MAX_OVERRIDES
+        );
+        reader.refuse(&Node::default(), reason);
+        return None;
+    }
+    reader.check.merged = project.overrides.iter().map(|file| file.name.clone()).collect();
+    let mut documents = Vec::new();
+    for (file, text) in reader.texts().enumerate() {
+        let refuse = |(line, reason)| {
+            reader.refuse(
+                &Node {
+                    line,
+                    file,
+                    ..Node::default()
+                },
+                reason,
+            )
+        };
+        for document in yaml::parse(text, file).map_err(refuse).ok()? {
+            if !document.is_map() {
+                reader.refuse(&document, no_services());
+                return None;
+            }
+            if !documents.is_empty() {
+                reader.spend(&document, document.bytes())?;
+            }
+            documents.push(document);
+        }
+    }
+    Some(documents)
 }
 
 fn no_services() -> Message {
@@ -188,8 +238,8 @@ fn no_services() -> Message {
     )
 }
 
-/// Returns the services whose profile is active. Each is merged with the services that it `extends`.
-fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str, Node> {
+/// Returns the services whose profile is active.
+fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str, &'n Node> {
     let mut active = BTreeMap::new();
     let Some(services) = root.get("services") else {
         return active;
@@ -200,9 +250,6 @@ fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str,
             reader.refuse(node, folders::invalid_name());
             continue;
         }
-        let Some(node) = extends::resolve(reader, services, node) else {
-            continue;
-        };
         if let Some(at) = node.get("profiles") {
             let (profiles, chosen) = (
                 reader.strings(at),
@@ -223,7 +270,7 @@ fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str,
         }
         if active.len() == MAX_SERVICES {
             reader.refuse(
-                &node,
+                node,
                 message!(
                     "compose.too-many-services",
                     "an app can have at most {limit} services; split it",

@@ -3,11 +3,12 @@
 //! ```text
 //!   yaml                 parses text into a tree with line numbers
 //!   variables, dotenv    interpolate variables
-//!   extends              merges services
+//!   merge, extends       merge override files and extended services
 //!   app, service/        convert the tree to a model
 //!   folders              converts host folders to volumes
 //!   optional             says what an app loses with the lines that are accepted but never granted
 //!   differences          lists differences from Docker Compose that concern no single line
+//!   limits               applies a file's limits on access to a model that an earlier release stored
 //!   reader, values       collect findings, and parse typed values
 //!   messages             words the findings that several modules report
 //! ```
@@ -24,6 +25,8 @@ mod extends;
 mod folders;
 #[doc(hidden)]
 pub mod fuzz;
+mod limits;
+mod merge;
 mod messages;
 mod optional;
 mod paths;
@@ -39,13 +42,12 @@ mod yaml;
 use std::collections::BTreeSet;
 
 use api::{
-    Message,
-    access::namespaces::Network,
     apps::{Model, Project, names::WebPort},
     v1::AppCheck,
 };
 
 pub use app::NAME_VARIABLE;
+pub use limits::apply_limits;
 
 /// The result of reading a project.
 #[derive(Debug, Default)]
@@ -54,10 +56,8 @@ pub struct Reading {
     pub check: AppCheck,
     /// The parsed app, or `None` if `check.accepted` is false.
     pub model: Option<Model>,
-    /// The TCP ports that the file binds to a loopback or private address. They are not part of the model.
+    /// The TCP ports that the file binds to one address. An app's names lead there only if an admin chooses that.
     pub loopback_ports: BTreeSet<WebPort>,
-    /// The findings that depend on the bramble, which its deployment must therefore repeat.
-    pub notes: Vec<Message>,
 }
 
 /// Reads `project` for the app `name`, which defaults to the name in the file.
@@ -65,19 +65,10 @@ pub fn read(name: Option<&str>, project: &Project) -> Reading {
     read_with(reader::Reader::new(project), name)
 }
 
-/// What a bramble knows when it reads a project.
-#[derive(Clone, Debug, Default)]
-pub struct Surroundings {
-    /// The volumes that the app already uses. Mounts keep the volumes that earlier releases gave them.
-    pub volumes: BTreeSet<String>,
-    /// The subnets of the Pis' Ethernet and Wi-Fi interfaces.
-    pub subnets: BTreeSet<Network>,
-}
-
-/// Like [`read`], for an app on a bramble.
-pub fn read_for_bramble(name: Option<&str>, project: &Project, surroundings: Surroundings) -> Reading {
+/// Like [`read`], for an app that already uses `volumes`. Mounts keep the volumes that earlier releases gave them.
+pub fn read_for_bramble(name: Option<&str>, project: &Project, volumes: BTreeSet<String>) -> Reading {
     let mut reader = reader::Reader::new(project);
-    (reader.existing_volumes, reader.subnets) = (surroundings.volumes, Some(surroundings.subnets));
+    reader.existing_volumes = volumes;
     read_with(reader, name)
 }
 
@@ -96,7 +87,6 @@ pub fn read_from_folder(
 fn read_with(mut reader: reader::Reader, name: Option<&str>) -> Reading {
     let model = app::read(&mut reader, name);
     let loopback_ports = std::mem::take(&mut reader.loopback_ports);
-    let notes = std::mem::take(&mut reader.notes);
     let mut check = reader.finish();
     let model = model.filter(|_| check.accepted);
     check.differences = model.as_ref().map(differences::of).unwrap_or_default();
@@ -104,7 +94,6 @@ fn read_with(mut reader: reader::Reader, name: Option<&str>) -> Reading {
         check,
         model,
         loopback_ports,
-        notes,
     }
 }
 

@@ -33,9 +33,6 @@ pub(crate) struct Reader<'a> {
     pub(crate) leads_outside: &'a dyn Fn(&str) -> bool,
     /// The volumes that the app already uses.
     pub(crate) existing_volumes: BTreeSet<String>,
-    /// The subnets of the bramble's Pis, unless the project is read without a bramble.
-    pub(crate) subnets: Option<BTreeSet<api::access::namespaces::Network>>,
-    pub(crate) notes: Vec<Message>,
     spent: usize,
     counts: BTreeMap<Verdict, usize>,
 }
@@ -52,11 +49,19 @@ impl<'a> Reader<'a> {
             used: BTreeSet::new(),
             leads_outside: &|_| false,
             existing_volumes: BTreeSet::new(),
-            subnets: None,
-            notes: Vec::new(),
             spent: 0,
             counts: BTreeMap::new(),
         }
+    }
+
+    /// Returns the texts of the Compose file and its override files.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let overrides = self.project.overrides.iter().map(|file| file.compose.as_str());
+        [self.project.compose.as_str()].into_iter().chain(overrides)
+    }
+
+    pub(crate) fn has_refused(&self) -> bool {
+        self.counts.contains_key(&Verdict::Refused)
     }
 
     pub(crate) fn report(&mut self, at: &Node, verdict: Verdict, reason: Message) {
@@ -71,7 +76,12 @@ impl<'a> Reader<'a> {
             _ => return,
         };
         let line = (at.line != 0).then_some(at.line);
+        let file = at
+            .file
+            .checked_sub(1)
+            .and_then(|index| self.project.overrides.get(index));
         self.check.findings.push(Finding {
+            file: file.map(|file| file.name.clone()),
             line,
             key: at.key.clone(),
             verdict,
@@ -206,8 +216,10 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn finish(mut self) -> AppCheck {
-        if self.counts.contains_key(&Verdict::Refused)
-            && let Some(line) = crate::yaml::paste_damage(&self.project.compose)
+        let mut texts = self.texts().enumerate();
+        if self.has_refused()
+            && let Some((file, line)) =
+                texts.find_map(|(file, text)| Some((file, crate::yaml::paste_damage(text)?)))
         {
             let reason = message!(
                 "compose.pasted",
@@ -216,6 +228,7 @@ impl<'a> Reader<'a> {
             self.refuse(
                 &Node {
                     line,
+                    file,
                     ..Node::default()
                 },
                 reason,
@@ -223,7 +236,7 @@ impl<'a> Reader<'a> {
         }
         self.check
             .findings
-            .sort_by_key(|finding| (finding.line, finding.verdict));
+            .sort_by_key(|finding| (finding.file.clone(), finding.line, finding.verdict));
         self.check.findings.dedup();
         self.check.accepted = self
             .counts

@@ -8,7 +8,7 @@ use api::{
 use crate::{
     messages::too_large,
     reader::Reader,
-    yaml::{Node, Value},
+    yaml::{Node, Tag, Value},
 };
 
 /// The maximum nesting depth of default values, as in `${A:-${B:-x}}`.
@@ -20,6 +20,7 @@ impl Reader<'_> {
         node.key = key;
         self.spend(node, node.key.len())?;
         match &mut node.value {
+            _ if node.tag == Some(Tag::Reset) => {}
             Value::Text(text) => {
                 let written = std::mem::take(text);
                 node.value = self.expand(node, &written, 0).map_or(Value::Unknown, Value::Text);

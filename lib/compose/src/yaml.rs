@@ -19,11 +19,21 @@ const MAX_DEPTH: usize = 24;
 pub(crate) struct Node {
     /// The line of the value's key, or of the value if it has no key. 0 means the whole project.
     pub(crate) line: u32,
+    /// The override file that has the line, counted from 1, or 0 for the Compose file itself.
+    pub(crate) file: usize,
+    pub(crate) tag: Option<Tag>,
     /// The key path, such as `services.db.image`. Set during interpolation.
     pub(crate) key: String,
     /// The scalar's text before interpolation. It contains no variable values, so it is safe to show in messages.
     pub(crate) written: String,
     pub(crate) value: Value,
+}
+
+/// A YAML tag that changes how a value is merged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tag {
+    Reset,
+    Override,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -108,14 +118,16 @@ type Problem = (u32, Message);
 /// A list or mapping whose end has not been read yet.
 struct OpenCollection {
     line: u32,
+    tag: Option<Tag>,
     anchor: usize,
     items: Vec<Node>,
 }
 
-pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
+/// Returns the documents in `text`, which is the project's `file`. Empty ones are left out.
+pub(crate) fn parse(text: &str, file: usize) -> Result<Vec<Node>, Problem> {
     let number = |line: usize| u32::try_from(line).unwrap_or(u32::MAX);
     let (mut open, mut anchors) = (Vec::<OpenCollection>::new(), BTreeMap::<usize, Node>::new());
-    let (mut root, mut bytes) = (None, 0);
+    let (mut documents, mut bytes) = (Vec::new(), 0);
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = event.map_err(|error| {
             let problem = message!(
@@ -126,17 +138,23 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
             (number(error.marker().line()), problem)
         })?;
         let line = number(span.start.line());
-        if event.tag().is_some_and(|tag| !tag.is_yaml_core_schema()) {
-            return Err((
-                line,
-                message!(
-                    "compose.tag",
-                    "YAML tags such as !reset are not supported; put text that starts with ! in quotes"
-                ),
-            ));
-        }
-        let at = |line, value| Node {
+        let tag = event.tag().filter(|tag| !tag.is_yaml_core_schema());
+        let tag = match tag.map(ToString::to_string).as_deref() {
+            None => None,
+            Some("!reset") => Some(Tag::Reset),
+            Some("!override") => Some(Tag::Override),
+            Some(_) => {
+                let problem = message!(
+                    "compose.unknown-tag",
+                    "the only YAML tags are !reset and !override; put text that starts with ! in quotes"
+                );
+                return Err((line, problem));
+            }
+        };
+        let at = |line, tag, value| Node {
             line,
+            file,
+            tag,
             value,
             ..Node::default()
         };
@@ -154,7 +172,7 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
                     }
                     _ => Value::Text(text.into_owned()),
                 };
-                (at(line, value), anchor_id)
+                (at(line, tag, value), anchor_id)
             }
             Event::Alias { anchor_id, .. } => {
                 let node = anchors
@@ -168,19 +186,27 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
                 }
                 open.push(OpenCollection {
                     line,
+                    tag,
                     anchor: anchor_id,
                     items: Vec::new(),
                 });
                 continue;
             }
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
-                let Some(OpenCollection { line, anchor, items }) = open.pop() else {
+                let Some(OpenCollection {
+                    line,
+                    tag,
+                    anchor,
+                    items,
+                }) = open.pop()
+                else {
                     continue;
                 };
                 let is_list = matches!(event, Event::SequenceEnd { .. });
                 (
                     at(
                         line,
+                        tag,
                         if is_list {
                             Value::List(items)
                         } else {
@@ -204,19 +230,10 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
         match open.last_mut() {
             Some(parent) => parent.items.push(node),
             None if node.is_null() => {}
-            None if root.is_none() => root = Some(node),
-            None => {
-                return Err((
-                    node.line,
-                    message!(
-                        "compose.documents",
-                        "the file contains several YAML documents; merge them into one"
-                    ),
-                ));
-            }
+            None => documents.push(node),
         }
     }
-    Ok(root.unwrap_or_default())
+    Ok(documents)
 }
 
 /// Builds a mapping from alternating keys and values.

@@ -4,6 +4,7 @@ import { Refusal, get, send } from "../api.js";
 import { say } from "../dom.js";
 import { DEFAULT_NAMESPACE } from "../format.js";
 import { t } from "../texts.js";
+import { addressOf } from "./model.js";
 import { byId, load, submits } from "./view.js";
 
 const IMAGE = "bramble/mosquitto:latest";
@@ -42,7 +43,7 @@ export function brokerForm(path) {
   function show({ services }) {
     const port = services.find(({ image }) => image === IMAGE)?.ports.find(({ target }) => target === MQTT_PORT);
     const before = address;
-    address = port ? `127.0.0.1:${port.published}` : "";
+    address = port ? addressOf(port, "127.0.0.1") : "";
     form.hidden = !port;
     if (port && address !== before) load(look, form.querySelector(".problem"));
   }

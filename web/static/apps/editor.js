@@ -8,6 +8,7 @@ import { dropped, fileList, picked } from "./files.js";
 import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
 import { saveNotes } from "./notes.js";
+import { overrideFields } from "./overrides.js";
 import { withQuestions } from "./questions.js";
 import { chosenCopy, replacedProject, reuseHelper } from "./reuse.js";
 import { QUESTIONS, shortenForm } from "./setup.js";
@@ -59,13 +60,14 @@ function receiveFiles(add) {
  * @param {import("./model.js").Kept[]} kept
  * @param {boolean} isReadyMade
  */
-async function edit({ compose, variables = {}, files = {}, empty_folders: folders }, kept, isReadyMade) {
+async function edit({ compose, overrides = [], variables = {}, files = {}, empty_folders: folders }, kept, isReadyMade) {
   const [form, text, name] = ["editor", "compose", "name"].map(byId);
   const isNew = !form.dataset.name;
   const copy = chosenCopy(kept);
-  const fillIn = reuseHelper(isNew && !copy ? kept : [], variables, files);
-  const project = () => ({ compose: text.value, variables, files, empty_folders: folders });
-  const list = fileList(files, changed);
+  const showOverrides = overrideFields(overrides, changed);
+  const fillIn = reuseHelper(isNew && !copy ? kept : [], { variables, files, overrides }, showOverrides);
+  const project = () => ({ compose: text.value, overrides, variables, files, empty_folders: folders });
+  const list = fileList(files, overrides, changed);
   const showVariables = variableFields(variables, changed, isReadyMade ? QUESTIONS : undefined);
   let timer = 0;
   let checks = 0;
@@ -97,6 +99,7 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
   for (const field of [text, name]) field.addEventListener("input", changed);
   receiveFiles(async (added) => {
     text.value = await list.add(added, !text.value.trim()) ?? text.value;
+    showOverrides();
     form.dataset.typed = "";
     changed();
   });

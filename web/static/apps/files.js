@@ -7,7 +7,9 @@ import { byId, draw } from "./view.js";
 
 /** The API's limit for a whole project. */
 const MAX_BYTES = 512 << 10;
-const COMPOSE_NAME = /^(docker-)?compose\.ya?ml$/;
+/** The names of a Compose file and of its override file, in the order that Docker Compose tries them. */
+const COMPOSE_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDE_NAMES = ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 const SKIPPED_FOLDERS = [".git", "node_modules"];
 
 /** @typedef {[path: string, file: File][]} Picked */
@@ -43,7 +45,7 @@ export async function dropped({ items, files }) {
   const entries = [...items].flatMap((item) => item.webkitGetAsEntry() ?? []);
   if (!entries.some((entry) => entry.isDirectory)) return picked(files);
   const found = (await Promise.all(entries.map(walk)).catch(unreadable)).flat();
-  const isProject = entries.length === 1 && found.some(([path]) => COMPOSE_NAME.test(withoutTop(path)));
+  const isProject = entries.length === 1 && found.some(([path]) => COMPOSE_NAMES.includes(withoutTop(path)));
   return isProject ? found.map(([path, file]) => [withoutTop(path), file]) : found;
 }
 
@@ -59,12 +61,19 @@ async function encode(file) {
   return { content: btoa(text), executable: text.startsWith("#!") };
 }
 
+/** @param {Picked[number]} entry */
+function textOf([name, file]) {
+  if (file.size > MAX_BYTES) throw new Refusal(0, t("apps.too_large", { name }));
+  return file.text().catch(unreadable);
+}
+
 /**
  * Manages the list of files.
  * @param {import("./model.js").Files} files The files to send, which this changes in place.
+ * @param {import("./model.js").Override[]} overrides The override files, likewise.
  * @param {() => void} changed
  */
-export function fileList(files, changed) {
+export function fileList(files, overrides, changed) {
   /** The files that were added, but are not sent. @type {Map<string, File>} */
   const spare = new Map();
 
@@ -92,10 +101,18 @@ export function fileList(files, changed) {
      * @param {boolean} anyYaml Whether a YAML file with another name can be the Compose file.
      */
     async add(added, anyYaml) {
-      const compose = added.find(([path]) => COMPOSE_NAME.test(path)) ?? added.find(([path]) => anyYaml && /^[^/]+\.ya?ml$/.test(path));
-      for (const entry of added) if (entry !== compose) spare.set(...entry);
-      if (compose && compose[1].size > MAX_BYTES) throw new Refusal(0, t("apps.too_large", { name: compose[0] }));
-      return compose?.[1].text().catch(unreadable);
+      const first = (/** @type {string[]} */ names) => names.flatMap((name) => added.filter(([path]) => path === name))[0];
+      const isOverride = (/** @type {string} */ path) => OVERRIDE_NAMES.includes(path) || overrides.some(({ name }) => name === path);
+      const compose = first(COMPOSE_NAMES) ?? added.find(([path]) => anyYaml && !isOverride(path) && /^[^/]+\.ya?ml$/.test(path));
+      const standard = first(OVERRIDE_NAMES);
+      for (const entry of added) {
+        const [name] = entry;
+        const isStandard = OVERRIDE_NAMES.includes(name);
+        const index = overrides.findIndex((file) => (isStandard ? OVERRIDE_NAMES.includes(file.name) : file.name === name));
+        if (isStandard ? entry === standard : index >= 0) overrides[index < 0 ? overrides.length : index] = { name, compose: await textOf(entry) };
+        else if (entry !== compose) spare.set(...entry);
+      }
+      return compose && textOf(compose);
     },
 
     /**

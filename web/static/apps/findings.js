@@ -4,7 +4,7 @@ import { h, say, withCode } from "../dom.js";
 import { t } from "../texts.js";
 import { byId, draw } from "./view.js";
 
-/** @typedef {{ line: number | null, key: string, verdict: string, text: string, text_i18n?: { id: string } }} Finding */
+/** @typedef {{ file?: string, line: number | null, key: string, verdict: string, text: string, text_i18n?: { id: string } }} Finding */
 
 /** The label and style of each verdict, with the most serious first. @type {Record<string, [string, string]>} */
 const VERDICTS = {
@@ -14,9 +14,9 @@ const VERDICTS = {
   changed: [t("apps.changed"), "busy"],
 };
 
-/** @param {number} line */
-function selectLine(line) {
-  const text = byId("compose");
+/** @param {number} line @param {string} [file] The name of an override file. */
+function selectLine(line, file) {
+  const text = [...byId("overrides").querySelectorAll("textarea")].find((field) => field.dataset.file === file) ?? byId("compose");
   const lines = text.value.split("\n");
   const end = lines.slice(0, line).join("\n").length;
   text.focus();
@@ -25,11 +25,11 @@ function selectLine(line) {
 }
 
 /** @param {Finding} finding */
-function row({ line, key, verdict, text }) {
+function row({ file, line, key, verdict, text }) {
   const [label, style] = VERDICTS[verdict];
   return h("li", null, h("div", { class: "who" },
     h("span", { class: "name" }, h("span", { class: `status ${style}` }, label),
-      line && h("button", { type: "button", class: "quiet", onclick: () => selectLine(line) }, t("apps.line", { line: String(line) })),
+      line && h("button", { type: "button", class: "quiet", onclick: () => selectLine(line, file) }, file ? t("apps.line_of", { line: String(line), file }) : t("apps.line", { line: String(line) })),
       h("code", { class: "faint" }, key)),
     h("span", null, withCode(text.charAt(0).toUpperCase() + text.slice(1)))));
 }

@@ -4,7 +4,7 @@ import { h } from "../dom.js";
 import { t } from "../texts.js";
 
 /** @typedef {{ text: string }} Reason */
-/** @typedef {{ published: number, target: number, protocol: string }} Port */
+/** @typedef {{ published: number, target: number, protocol: string, address?: string }} Port */
 /** @typedef {{ name: string, image: string, host: string, ports: Port[], status: string, reason?: Reason, restarts: number }} Service */
 /** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null, unused?: boolean }} Volume */
 /** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
@@ -19,7 +19,7 @@ import { t } from "../texts.js";
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby, standby_warning?: Reason,
- *   losses?: { count: number, files: string[] }, last_images?: Record<string, string>, exposure?: Reason, network?: Network,
+ *   losses?: { count: number, files: string[] }, last_images?: Record<string, string>, network?: Network,
  *   names?: { port: WebPort | null, extra: string[] }, urls?: string[],
  *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */
@@ -32,7 +32,8 @@ import { t } from "../texts.js";
 /** @typedef {Record<string, Disk[]>} Disks */
 /** @typedef {{ apps: App[], kept: Kept[], disks: Disks }} Apps */
 /** @typedef {Record<string, { content: string, executable?: boolean }>} Files */
-/** @typedef {{ compose: string, variables?: Record<string, string>, files?: Files, empty_folders?: string[] }} Project */
+/** @typedef {{ name: string, compose: string }} Override */
+/** @typedef {{ compose: string, overrides?: Override[], variables?: Record<string, string>, files?: Files, empty_folders?: string[] }} Project */
 /**
  * @typedef {{ name: string, title: string, description: Reason, project: Project, memory_bytes: number, needs_internet: boolean,
  *   does_not_fit?: Reason }} StoreApp
@@ -59,3 +60,10 @@ export function badge(phase) {
   const [label, style] = PHASES[phase] ?? [phase, "rest"];
   return h("span", { class: `status ${style}` }, label);
 }
+
+/**
+ * Returns the host and number at which a port is published.
+ * @param {Port} port
+ * @param {string} anyPi The host to use if the port is not bound to an address.
+ */
+export const addressOf = ({ address, published }, anyPi) => `${address?.includes(":") ? `[${address}]` : address ?? anyPi}:${published}`;

@@ -1,26 +1,9 @@
-// The forms for an app's access to networks.
+// The form for an app's network right.
 
 import { send } from "../api.js";
 import { say } from "../dom.js";
 import { t } from "../texts.js";
 import { byId, confirmFirst, submits } from "./view.js";
-
-/**
- * Sets up the form that closes unwanted access, and returns the function that updates it.
- * @param {string} path
- * @param {() => Promise<unknown>} refresh
- * @returns {(app: import("./model.js").App) => void}
- */
-export function exposureForm(path, refresh) {
-  submits(byId("exposure"), async () => {
-    await send("POST", `${path}/close`);
-    await refresh();
-  });
-  return ({ exposure }) => {
-    byId("exposure").hidden = !exposure;
-    say(byId("exposure-text"), exposure?.text ?? "");
-  };
-}
 
 /**
  * Sets up the form that grants and withdraws a network right, and returns the function that updates it.

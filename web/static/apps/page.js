@@ -12,10 +12,10 @@ import { chosenNamespaces, offerNamespaces } from "./choices.js";
 import { showCopies } from "./copies.js";
 import { openButton } from "./launcher.js";
 import { logView } from "./logs.js";
-import { badge, pathOf } from "./model.js";
+import { addressOf, badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
 import { namesForm } from "./names.js";
-import { exposureForm, grantForm } from "./network.js";
+import { grantForm } from "./network.js";
 import { takeNotes } from "./notes.js";
 import { standbyForm } from "./standby.js";
 import { updatesForm } from "./updates.js";
@@ -25,8 +25,9 @@ import { byId, confirmFirst, draw, load, poll, submits } from "./view.js";
 const NOT_HTTP = [22, 25, 53, 1883, 3306, 4222, 5432, 5672, 6379, 8883, 27017];
 
 /** @param {import("./model.js").Port} port */
-function portLink({ published, target, protocol }) {
-  const address = `${location.hostname}:${published}`;
+function portLink(port) {
+  const { target, protocol } = port;
+  const address = addressOf(port, location.hostname);
   if (protocol !== "tcp") return h("code", null, `${address}/${protocol}`);
   return NOT_HTTP.includes(target) ? h("code", null, address) : h("a", { href: `http://${address}/`, target: "_blank", rel: "noreferrer" }, address);
 }
@@ -89,7 +90,7 @@ export function start() {
   const open = openButton(name);
   byId("actions").prepend(open.element);
   const parts = [open.update, logs.show, commandForm(path), moveForm(path, refresh), namesForm(path, refresh),
-    updatesForm(path, refresh), standbyForm(path, refresh), exposureForm(path, refresh), grantForm(path, refresh), broker.show];
+    updatesForm(path, refresh), standbyForm(path, refresh), grantForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */

@@ -61,11 +61,11 @@ function lend(target, values) {
 /**
  * Returns the function that fills the form from the removed app whose volumes a new app with that name would get.
  * @param {Kept[]} kept
- * @param {Record<string, string>} variables The values to send, which this changes in place.
- * @param {import("./model.js").Files} files The files to send, likewise.
+ * @param {Required<Pick<Project, "variables" | "files" | "overrides">>} sent What the form sends, which this changes in place.
+ * @param {() => void} showOverrides
  * @returns {(name: string) => Promise<void>}
  */
-export function reuseHelper(kept, variables, files) {
+export function reuseHelper(kept, { variables, files, overrides }, showOverrides) {
   const [hint, text] = ["name-hint", "compose"].map(byId);
   const usualHint = hint.textContent;
   /** The copy that the form was filled from, and the one that the name asks for. @type {(Kept | undefined)[]} */
@@ -90,8 +90,14 @@ export function reuseHelper(kept, variables, files) {
     if (!text.value.trim()) {
       text.value = project.compose;
       const shown = text.value;
+      const lent = overrides.length ? [] : project.overrides ?? [];
+      overrides.push(...lent);
+      showOverrides();
       undo.push(() => {
-        if (text.value === shown) text.value = "";
+        if (text.value !== shown) return;
+        text.value = "";
+        if (lent.length) overrides.length = 0;
+        showOverrides();
       });
     }
   };

@@ -108,8 +108,8 @@ impl DockerEngine {
             .map_err(|reason| not_enforced(egress, reason))
     }
 
-    /// Ensures that the containers on an app's network can send packets only from that network's addresses.
-    pub(super) async fn confine_app_network(&self, docker: &Docker, name: &str) -> Result<(), EngineError> {
+    /// Ensures that the containers on apps' networks can send packets only from their network's addresses.
+    pub(super) async fn confine_app_networks(&self, docker: &Docker) -> Result<(), EngineError> {
         let refuse = |reason: Message| {
             EngineError::Refused(message!(
                 "apps.raw-not-confined",
@@ -125,9 +125,9 @@ impl DockerEngine {
         };
         let mut networks = self.networks.lock().await;
         networks.find_apps(docker).await.map_err(failed)?;
-        let own = find_by_name(docker, name).await.map_err(failed)?;
-        let own: Vec<_> = own.iter().filter_map(interface).collect();
-        HostNetwork::detect(None).check_local(&own).map_err(refuse)?;
+        HostNetwork::detect(None)
+            .check_local(&networks.apps)
+            .map_err(refuse)?;
         networks.require_firewall().map_err(refuse)?;
         networks.enforce().await.map_err(refuse)
     }

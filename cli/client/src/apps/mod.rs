@@ -1,5 +1,6 @@
 //! `bramble app`: runs Compose files on the bramble.
 
+mod compose_files;
 mod copies;
 mod copy;
 mod exec;
@@ -40,7 +41,7 @@ This command needs no bramble.")]
     Check(project::CheckArgs),
     /// Deploy or update an app from a Compose file or from the store
     #[command(after_help = "Examples:
-  bramble app up compose.yaml --allow openfaas-fn
+  bramble app up --allow openfaas-fn
   bramble app up --store postgres --name db --env-file passwords.env")]
     Up(up::UpArgs),
     /// Copy an app's volumes, and update it to newer images
@@ -139,9 +140,6 @@ for the folder's content. For an earlier copy, use its id instead of the app's n
   bramble app grant dns home-network --address 192.168.1.250
   bramble app grant dns none")]
     Grant(rights::GrantArgs),
-    /// End any access that an app has although its Compose file rules it out
-    #[command(after_help = "Examples:\n  bramble app close shop")]
-    Close(Named),
     /// Show or change an app's names, and the port that they lead to
     #[command(after_help = "Examples:
   bramble app names shop
@@ -264,13 +262,6 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
             app.send(Method::PUT, "/access", &access).await?;
             out.line(format!(
                 "Changed the namespaces that may connect to app {}.",
-                app.name
-            ))
-        }
-        AppCommand::Close(app) => {
-            app.send(Method::POST, "/close", &()).await?;
-            out.line(format!(
-                "App {} now has only the access that its Compose file allows.",
                 app.name
             ))
         }

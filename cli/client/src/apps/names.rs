@@ -105,7 +105,7 @@ pub(super) async fn names(args: NamesArgs, out: &Out) -> Result<(), Failure> {
             Vec::from_iter(before.published_ports.iter().map(WebPort::to_string)),
         ),
         (
-            "Loopback ports",
+            "Ports on one address",
             Vec::from_iter(before.loopback_ports.iter().map(WebPort::to_string)),
         ),
         ("Extra names", Vec::from_iter(wanted.extra)),

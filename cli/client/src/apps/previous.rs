@@ -7,7 +7,11 @@ use super::{
     path,
     project::{Loaded, name_of},
 };
-use crate::{connection::connect::Api, failure::Failure, output::out::Out};
+use crate::{
+    connection::connect::Api,
+    failure::Failure,
+    output::{out::Out, table},
+};
 
 const MARK: &str = "BRAMBLE_HONOURS_PROJECT_NAME";
 
@@ -81,6 +85,16 @@ pub(super) async fn announce(api: &Api, apps: &Apps, loaded: &Loaded, out: &Out)
         return Ok(());
     };
     out.note(format!("Replacing app {name}."));
+    for file in old
+        .overrides
+        .iter()
+        .filter(|file| !loaded.check.merged.contains(&file.name))
+    {
+        out.note(table::plain(&format!(
+            "Warning: {} is no longer merged, so its settings no longer apply.",
+            file.name
+        )));
+    }
     for variable in &loaded.check.variables {
         if !variable.is_set && old.variables.contains_key(&variable.name) {
             out.note(format!(

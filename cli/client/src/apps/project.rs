@@ -7,32 +7,25 @@ use std::{
 };
 
 use api::{
-    apps::{File, MAX_PROJECT_BYTES, Project},
+    apps::{File, MAX_PROJECT_BYTES, Override, Project},
     text,
     v1::{AppCheck, Finding, Verdict},
 };
 use clap::Args;
 use compose::NAME_VARIABLE;
 
+use super::compose_files::{self, FILE_VARIABLE};
 use crate::{
     failure::Failure,
     output::{out::Out, table},
     project_file::ProjectFile,
 };
 
-/// The Compose file names to look for in a folder, in the order that Docker Compose tries them.
-const FILE_NAMES: [&str; 4] = [
-    "compose.yaml",
-    "compose.yml",
-    "docker-compose.yml",
-    "docker-compose.yaml",
-];
-
 /// Where a project comes from.
 #[derive(Args, Debug)]
 pub(super) struct Source {
-    /// The Compose file, or its folder [default: this folder]
-    file: Option<PathBuf>,
+    /// The app's folder, or the Compose files to merge [default: this folder]
+    file: Vec<PathBuf>,
 
     /// Use a ready-made app, as listed by `bramble app store`
     #[arg(long, value_name = "NAME", conflicts_with = "file")]
@@ -69,6 +62,8 @@ pub(super) struct Loaded {
     pub(super) check: AppCheck,
     /// The path of the Compose file or, for a ready-made app, its name in the store.
     pub(super) file: PathBuf,
+    /// The paths of the files in [`Project::overrides`].
+    overrides: Vec<PathBuf>,
 }
 
 pub(super) fn check(args: &CheckArgs, out: &Out) -> Result<(), Failure> {
@@ -95,10 +90,15 @@ impl Loaded {
         folder_of(&self.file)
     }
 
-    /// Formats the Compose file's errors and warnings as `FILE:LINE: …`, which editors understand.
+    /// Names the merged files, and formats the errors and warnings as `FILE:LINE: …`, which editors understand.
     pub(super) fn findings(&self) -> impl Iterator<Item = String> {
-        self.check.findings.iter().map(
+        let merged = self
+            .overrides
+            .iter()
+            .map(|file| table::plain(&format!("Merging {}.", file.display())));
+        merged.chain(self.check.findings.iter().map(
             |Finding {
+                 file,
                  line,
                  key,
                  verdict,
@@ -116,13 +116,17 @@ impl Loaded {
                     Verdict::Ignored => "ignored",
                     Verdict::Changed => "changed",
                 };
+                let path = self
+                    .overrides
+                    .iter()
+                    .find(|path| file.as_ref() == Some(&file_name(path)));
                 table::plain(&format!(
                     "{}{line}: {verdict}: {key}{}",
-                    self.file.display(),
+                    path.unwrap_or(&self.file).display(),
                     reason.text
                 ))
             },
-        )
+        ))
     }
 
     pub(super) fn accepted(&self) -> Result<(), Failure> {
@@ -144,20 +148,6 @@ impl Loaded {
 
 impl Source {
     pub(super) fn load(&self, out: &Out) -> Result<Loaded, Failure> {
-        let (file, mut project) = match &self.store {
-            Some(name) => (PathBuf::from(name), from_store(name)?),
-            None => {
-                let file = find(self.file.as_deref().unwrap_or(Path::new(".")), out)?;
-                let compose = read_text(&file)?;
-                (
-                    file,
-                    Project {
-                        compose,
-                        ..Project::default()
-                    },
-                )
-            }
-        };
         let (given, from_files) = (self.given()?, self.variable_files()?);
         let value_of = |name: &str| {
             given
@@ -165,6 +155,16 @@ impl Source {
                 .cloned()
                 .or_else(|| inherited(name))
                 .or_else(|| from_files.get(name).cloned())
+        };
+        let (file, overrides, mut project) = match &self.store {
+            Some(name) => (PathBuf::from(name), Vec::new(), from_store(name)?),
+            None => {
+                let listed =
+                    value_of(FILE_VARIABLE).or_else(|| listed_in_env(compose_files::folder(&self.file)?));
+                let (file, overrides) = compose_files::find(&self.file, listed.as_deref(), out)?;
+                let project = from_files_at(&file, &overrides)?;
+                (file, overrides, project)
+            }
         };
         if let Some(name) = value_of(NAME_VARIABLE).filter(|_| self.store.is_none()) {
             project.variables.insert(NAME_VARIABLE.to_owned(), name);
@@ -225,7 +225,7 @@ impl Source {
         }
         for unused in given
             .keys()
-            .filter(|name| check.accepted && !project.variables.contains_key(*name))
+            .filter(|name| check.accepted && *name != FILE_VARIABLE && !project.variables.contains_key(*name))
         {
             out.note(format!(
                 "Warning: the Compose file does not use the variable {unused}."
@@ -236,6 +236,7 @@ impl Source {
             project,
             check,
             file,
+            overrides,
         })
     }
 
@@ -281,37 +282,50 @@ fn from_store(name: &str) -> Result<Project, Failure> {
     })
 }
 
-fn find(path: &Path, out: &Out) -> Result<PathBuf, Failure> {
-    if !path.is_dir() {
-        return Ok(path.to_owned());
-    }
-    for name in FILE_NAMES.map(|name| name.replace('.', ".override.")) {
-        if path.join(&name).is_file() {
-            out.note(format!(
-                "Warning: {name} is ignored; merge the files with `docker compose config --no-path-resolution`."
-            ));
-        }
-    }
-    let found = FILE_NAMES
-        .iter()
-        .map(|name| path.join(name))
-        .find(|file| file.is_file());
-    found.ok_or_else(|| {
-        Failure::not_found(format!(
-            "the folder {} has no compose.yaml; specify the Compose file",
-            path.display()
-        ))
+/// Returns the list of Compose files in the folder's `.env`. Problems in that file are reported with the project's.
+fn listed_in_env(folder: &Path) -> Option<String> {
+    let text = read_text(&folder.join(".env"))
+        .ok()
+        .filter(|_| !leads_outside(folder, ".env"))?;
+    // Other lines may use variables that are not known yet.
+    let mut lines = text.lines().rev().filter(|line| line.contains(FILE_VARIABLE));
+    lines.find_map(|line| {
+        let mut variables = compose::env_file(line).ok()?.into_iter();
+        variables
+            .find(|(name, _)| name == FILE_VARIABLE)
+            .map(|(_, list)| list)
     })
 }
 
-fn folder_of(file: &Path) -> &Path {
+fn from_files_at(file: &Path, overrides: &[PathBuf]) -> Result<Project, Failure> {
+    let read = |path: &PathBuf| {
+        read_text(path).map(|compose| Override {
+            name: file_name(path),
+            compose,
+        })
+    };
+    Ok(Project {
+        compose: read_text(file)?,
+        overrides: overrides.iter().map(read).collect::<Result<_, _>>()?,
+        ..Project::default()
+    })
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
+}
+
+pub(super) fn folder_of(file: &Path) -> &Path {
     file.parent()
         .filter(|folder| !folder.as_os_str().is_empty())
         .unwrap_or(Path::new("."))
 }
 
 /// Whether `path` exists and resolves, through a symlink, to a location outside `folder`.
-fn leads_outside(folder: &Path, path: &str) -> bool {
+pub(super) fn leads_outside(folder: &Path, path: &str) -> bool {
     let resolved = (fs::canonicalize(folder), fs::canonicalize(folder.join(path)));
     matches!(resolved, (Ok(folder), Ok(target)) if !target.starts_with(&folder))
 }

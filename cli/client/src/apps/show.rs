@@ -57,7 +57,10 @@ fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
     let ports: Vec<_> = ports
         .into_iter()
         .map(|port| {
-            if port.published == port.target {
+            if let Some(address) = port.address {
+                let address = std::net::SocketAddr::new(address, port.published);
+                format!("{address}->{}/{}", port.target, port.protocol)
+            } else if port.published == port.target {
                 format!("{}/{}", port.published, port.protocol)
             } else {
                 format!("{}->{}/{}", port.published, port.target, port.protocol)
@@ -91,12 +94,7 @@ pub(super) fn size(bytes: Option<u64>) -> String {
 }
 
 pub(super) fn warn(app: &App, out: &Out) {
-    for warning in app
-        .warnings
-        .iter()
-        .chain(&app.transfer_error)
-        .chain(&app.exposure)
-    {
+    for warning in app.warnings.iter().chain(&app.transfer_error) {
         out.note(table::plain(&format!(
             "Warning for {}: {}",
             app.name, warning.text

@@ -3,8 +3,8 @@
 use std::{fs, path::Path, time::Duration};
 
 use api::{
-    apps::{Build, sync::ServicePhase},
-    v1::{App, AppPhase, Apps, PutApp, UpdateApp},
+    apps::{Build, Project, sync::ServicePhase},
+    v1::{App, AppCheck, AppPhase, Apps, PutApp, UpdateApp},
 };
 use clap::Args;
 use http::Method;
@@ -87,6 +87,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     }
     let name = super::app_name(&loaded.name)
         .map_err(|hint| Failure::usage(format!("{hint}; choose one with --name")))?;
+    check_overrides_are_known(&api, &loaded.project).await?;
     previous::announce(&api, &apps, &loaded, out).await?;
     for (image, build) in &loaded.check.builds {
         context(&loaded.folder().join(&build.context), build, out)?
@@ -147,6 +148,23 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         return update::wait(&api, &name, out).await;
     }
     wait(&api, &name, out).await
+}
+
+/// Fails if the bramble is so old that it would deploy `project` without its override files.
+async fn check_overrides_are_known(api: &Api, project: &Project) -> Result<(), Failure> {
+    const PATH: &str = "/api/v1/app-check";
+    let Some(file) = project.overrides.first() else {
+        return Ok(());
+    };
+    let response = api.send_json(Method::POST, PATH, project).await?;
+    let check: AppCheck = response.json(PATH).map_err(|error| api.failure(error))?;
+    if check.merged.is_empty() {
+        return Err(Failure::failed(format!(
+            "this bramble cannot merge {}; update it to version 0.11 or later",
+            file.name
+        )));
+    }
+    Ok(())
 }
 
 /// Waits until an app has started, and shows how to reach it.

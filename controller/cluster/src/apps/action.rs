@@ -122,6 +122,15 @@ pub enum AppChange {
         /// The images.
         images: Images,
     },
+    /// Take away the access that an earlier release gave the app although its Compose file rules it out.
+    Limit {
+        /// The app version that has the access.
+        version: u64,
+        /// The encrypted definition, with the file's limits.
+        definition: Sealed,
+        /// The summary of that definition.
+        outline: Box<Outline>,
+    },
     /// Record that the volumes that the app runs on now exist.
     Ready(Generation),
     /// Start moving the app.
@@ -198,15 +207,17 @@ impl FeatureAction for AppAction {
 
     fn release(&self) -> Release {
         match self {
-            Self::PutApp { outline, .. } if outline.network_right.is_some() => Release::V0_10,
-            Self::PutApp { .. } | Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
+            Self::PutApp { outline, .. } => outline.release(),
+            Self::DescribeCopy { edition, .. } => edition.outline.release().max(Release::V0_10),
+            Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
             Self::LabelCopies | Self::AgeCopies { .. } | Self::RecreateApp { .. } => Release::V0_9,
-            Self::FindCopy { .. } | Self::DescribeCopy { .. } | Self::RescueCopy(_) => Release::V0_10,
+            Self::FindCopy { .. } | Self::RescueCopy(_) => Release::V0_10,
             Self::ChangeApp { change, .. } => match change {
+                AppChange::Limit { .. } => Release::V0_11,
                 AppChange::Update(Update::Begin { edition, .. })
-                    if edition.outline.network_right.is_some() =>
+                    if edition.outline.release() >= Release::V0_10 =>
                 {
-                    Release::V0_10
+                    edition.outline.release()
                 }
                 AppChange::Grant(_)
                 | AppChange::FinishIncompleteMove { .. }
@@ -266,6 +277,10 @@ impl fmt::Display for AppAction {
                 name,
                 change: AppChange::Update(Update::Begin { .. }),
             } => write!(f, "update app {name}"),
+            Self::ChangeApp {
+                name,
+                change: AppChange::Limit { .. },
+            } => write!(f, "apply the limits in the file of app {name}"),
             Self::ChangeApp { name, change } => write!(f, "change app {name}: {change:?}"),
             Self::DeleteVolumes { generation } => write!(f, "delete the volumes {generation}"),
             Self::LabelCopies => write!(f, "start labelling earlier copies"),

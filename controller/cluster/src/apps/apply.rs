@@ -8,7 +8,11 @@ use std::{
 };
 
 use api::{
-    Generation, Message, NodeId, apps::MAX_APPS, gateway::GatewaySettings, message, queue::events::EventKind,
+    Generation, Message, NodeId,
+    apps::{MAX_APPS, names::NameSettings},
+    gateway::GatewaySettings,
+    message,
+    queue::events::EventKind,
 };
 
 use super::{
@@ -17,6 +21,7 @@ use super::{
         Label, Origin,
         giving_up::{self, Cause},
     },
+    names::settings,
     plan, ports, rights,
     update::{Update, Updates, plan::check_idle},
 };
@@ -287,6 +292,33 @@ impl Change<'_> {
                 return Ok(());
             }
             AppChange::PinImages { version, images } if version == app.version => app.images.extend(images),
+            AppChange::Limit {
+                version,
+                definition,
+                outline,
+            } if version == app.version => {
+                check_idle(name, &app).map_err(refused)?;
+                let is_open =
+                    |app: &App| settings::reminder(name, &app.names, &ports::published(app)).is_none();
+                let was_open = is_open(&app);
+                (app.version, app.definition, app.outline) = (self.revision, definition, *outline);
+                // Choosing a published port needed no confirmation, so the choice must not keep the port open.
+                if was_open
+                    && !is_open(&app)
+                    && app.outline.limits.closed_name(app.names.port.as_ref()).is_none()
+                {
+                    let names = NameSettings {
+                        port: None,
+                        ..app.names.clone()
+                    };
+                    self.set_app_names(name, &mut app, names, &mut effects)?;
+                }
+                effects.event = Some(message!(
+                    "apps.limited",
+                    "App {name} now has only the access that its Compose file allows.",
+                    name
+                ));
+            }
             AppChange::Ready(generation) if is_home(generation) => app.content = Content::Ready,
             AppChange::Move(place) => self.begin_move(name, &mut app, place, &mut effects)?,
             AppChange::Update(update) => self.update_app(name, &mut app, update, &mut effects)?,
@@ -350,6 +382,7 @@ impl Change<'_> {
                 self.recover_app(name, &mut app, node_epoch, &mut effects)?;
             }
             AppChange::PinImages { .. }
+            | AppChange::Limit { .. }
             | AppChange::Ready(_)
             | AppChange::Copy
             | AppChange::ThinCopy { .. }

@@ -9,8 +9,8 @@
 //! | [`availability`] | when a standby copy keeps an app from running |
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`copies`] | earlier copies: how they are found, how long they are kept, and when they may go |
-//! | [`exposure`] | apps that have more access than their files allow |
 //! | [`lease`] | apps whose node cannot reach a leader |
+//! | [`limits`] | the limits that a Compose file puts on access |
 //! | [`losses`] | copies that lack unreadable files |
 //! | `crashes` | which apps keep crashing |
 //! | [`place`] | which nodes can take an app |
@@ -30,8 +30,8 @@ pub mod availability;
 pub mod backup;
 pub mod copies;
 mod crashes;
-pub mod exposure;
 pub mod lease;
+pub mod limits;
 pub mod losses;
 pub mod names;
 pub mod orders;
@@ -132,7 +132,13 @@ impl Apps {
     pub fn release(&self) -> Release {
         let has_updates = self.apps.values().any(|app| !app.updates.is_unused());
         let has_exclusions = self.apps.values().any(|app| !app.exclusions.is_empty());
+        let unused = self
+            .unused()
+            .filter_map(UnusedCopy::edition)
+            .map(|edition| &edition.outline);
+        let outlines = self.apps.values().flat_map(|app| app.outlines()).chain(unused);
         Release::newest([
+            Release::newest(outlines.map(Outline::release)),
             Release::V0_7.when(self.have_existed),
             Release::V0_8.when(has_updates || has_exclusions),
             Release::V0_9.when(self.has_name_settings()),
@@ -261,15 +267,22 @@ impl App {
             .collect();
     }
 
+    /// Returns the outlines of the app's current, incoming and earlier editions.
+    fn outlines(&self) -> impl Iterator<Item = &Outline> {
+        let editions = self
+            .updates
+            .incoming()
+            .map(|(incoming, _)| &incoming.edition)
+            .into_iter();
+        let editions = editions.chain(self.updates.earlier.as_ref().map(|earlier| &earlier.edition));
+        editions.map(|edition| &edition.outline).chain([&self.outline])
+    }
+
     fn needs_v0_10(&self) -> bool {
         let standby = self.standby.as_ref().and_then(|standby| standby.copy.as_ref());
         let mut copies = standby.map(|(copy, _)| copy).into_iter().chain([&self.home]);
         let incoming = self.updates.incoming();
-        let editions = incoming.map(|(incoming, _)| &incoming.edition).into_iter();
-        let editions = editions.chain(self.updates.earlier.as_ref().map(|earlier| &earlier.edition));
-        let mut outlines = editions.map(|edition| &edition.outline).chain([&self.outline]);
         self.grant.is_some()
-            || outlines.any(|outline| outline.network_right.is_some())
             || copies.any(|copy| copy.folder.is_some())
             || incoming.is_some_and(|(incoming, _)| incoming.keeps_standby_copy)
     }
@@ -304,6 +317,9 @@ pub struct Outline {
     /// The right that an admin must grant before the app starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_right: Option<NetworkRight>,
+    /// The limits on access.
+    #[serde(default, skip_serializing_if = "limits::Limits::is_empty")]
+    pub limits: limits::Limits,
 }
 
 /// One service in an [`Outline`].
@@ -323,6 +339,7 @@ impl Outline {
         let mut outline = Self {
             volumes: model.volumes.keys().cloned().collect(),
             network_right: model.network_right(),
+            limits: limits::Limits::of(model),
             ..Self::default()
         };
         for (name, service) in &model.services {
@@ -498,7 +515,6 @@ pub struct AppReports {
     /// removing a node does not end its lease.
     leases: BTreeMap<NodeId, Moment>,
     crashes: BTreeMap<String, crashes::CrashHistory>,
-    exposures: BTreeMap<String, exposure::Exposure>,
     /// Set during a loss of quorum, when reports may be missing.
     pub no_leader: Option<lease::NoLeader>,
 }
@@ -510,7 +526,6 @@ impl AppReports {
             elected_at: now,
             leases: BTreeMap::new(),
             crashes: BTreeMap::new(),
-            exposures: BTreeMap::new(),
             no_leader: None,
         }
     }

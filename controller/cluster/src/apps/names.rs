@@ -56,12 +56,16 @@ fn target(name: &str, app: &App, chosen: Option<&WebPort>) -> Option<WebPort> {
         chosen,
         services.map(|(service, outline)| (service, &outline.ports)),
     )
+    .filter(|port| !app.outline.limits.internal.contains(&port.service))
 }
 
-/// Returns the app's published TCP ports, each with its number on the nodes.
+/// Returns the TCP ports that the app publishes on every address, each with its number on the nodes.
 fn published(app: &App) -> impl Iterator<Item = (WebPort, u16)> {
     app.outline.services.iter().flat_map(|(service, outline)| {
-        let ports = outline.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
+        let ports = outline
+            .ports
+            .iter()
+            .filter(|port| port.protocol == Protocol::Tcp && port.address.is_none());
         ports.map(move |port| {
             let (service, target) = (service.clone(), port.target);
             (WebPort { service, target }, port.published)
@@ -82,7 +86,9 @@ pub(super) struct Addresses {
 pub(super) fn addresses(nodes: Nodes<'_>, name: &str, app: &App) -> Addresses {
     let mut found = Addresses::default();
     let Some(port) = target(name, app, app.names.port.as_ref()) else {
-        if !app.names.is_empty() {
+        if let Some(reason) = app.outline.limits.closed_name(app.names.port.as_ref()) {
+            found.warnings.push(reason);
+        } else if !app.names.is_empty() {
             found.warnings.push(message!(
                 "apps.names-lead-nowhere",
                 "The app's names do not work, because their port no longer exists. Choose another one under Names in the app's settings, or with `bramble app names`."

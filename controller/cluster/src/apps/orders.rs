@@ -169,14 +169,30 @@ pub(super) fn home_task(state: &State, app: &App) -> Task {
 fn route(app: &App) -> Route {
     let services = ports::addresses(app).zip(app.outline.services.values());
     let services = services.map(|((name, address), service)| {
-        let ports = service.ports.clone();
-        (name.clone(), ServiceRoute { address, ports })
+        let (ports, bound_ports) = service.ports.iter().partition(|port| port.address.is_none());
+        (
+            name.clone(),
+            ServiceRoute {
+                address,
+                ports,
+                bound_ports,
+            },
+        )
     });
+    let mut names = app.names.clone();
+    // Nodes of every release treat a port of no service as closed, and choose no other in its place.
+    if let Some(port) = names
+        .port
+        .as_mut()
+        .filter(|port| app.outline.limits.internal.contains(&port.service))
+    {
+        port.service.clear();
+    }
     Route {
         node: app.home.node,
         namespaces: app.namespaces.clone(),
         services: services.collect(),
-        names: app.names.clone(),
+        names,
     }
 }
 

@@ -12,8 +12,7 @@ use api::{
 use super::{
     App, Content, Place, Step, Transfer,
     copies::{self, found},
-    exposure::{self, Exposure},
-    losses,
+    limits, losses,
     orders::home_task,
     place::Nodes,
     plan, ports, rights, update,
@@ -127,11 +126,6 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         question: None,
         standby,
         standby_warning,
-        exposure: nodes
-            .apps
-            .exposure(name, app)
-            .and_then(Exposure::text)
-            .map(Reason::from),
         network: rights::view(nodes, name, app),
         targets: targets(nodes, app),
         losses: losses::of(nodes, &app.home).cloned(),
@@ -323,7 +317,7 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
     let losses = losses::of(nodes, &app.home);
     warnings.extend(losses.map(|losses| losses::question(name, losses)));
     warnings.extend(found::contradiction(nodes, app).map(|label| found::choice(name, label)));
-    warnings.extend(exposure::warning(nodes, name, app));
+    warnings.extend(limits::warnings(nodes, app));
     let crashes = nodes.apps.crashes(name).filter(|crashes| crashes.is_recurring());
     warnings.extend(crashes.map(|crashes| crashes.sentence.clone()));
     let writes = volumes

@@ -8,11 +8,12 @@ pub(crate) mod ports;
 mod resources;
 pub(crate) mod rights;
 mod security;
+pub(crate) mod topology;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    apps::{Protocol, Service, rights::NetworkRight},
+    apps::{Port, Service, rights::NetworkRight},
     message,
 };
 
@@ -33,13 +34,17 @@ pub(crate) struct Scope<'a> {
     pub(crate) volumes: Volumes,
     /// (service name, alias) pairs, collected from the `links` settings of other services.
     pub(crate) links: Vec<(String, String)>,
-    pub(crate) ports: BTreeSet<(u16, Protocol)>,
+    /// The ports with a fixed number, including those on the loopback address.
+    pub(crate) ports: Vec<Port>,
+    /// The networks that services join, by the name that Docker would give them.
+    pub(crate) networks: BTreeMap<String, topology::Network>,
     pub(crate) port_count: usize,
 }
 
 pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node) -> Service {
     let mut service = Service {
         network_right: rights::needed(reader, at),
+        is_internal: network::join(reader, scope, name, at),
         ..Service::default()
     };
     let s = &mut service;
@@ -85,11 +90,18 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
                     "on the home network, the service's own ports are reachable at the app's address"
                 ),
             ),
+            "ports" if s.is_internal => reader.ignore(
+                node,
+                message!(
+                    "compose.ports-on-internal-networks",
+                    "as in Docker, a service that is only on internal networks publishes no ports; to publish them, add a network without `internal: true`"
+                ),
+            ),
             "ports" => {
                 let address = network::default_address(scope.root, at);
                 s.ports = ports::read(reader, scope, name, &address, node);
             }
-            // `expose` has no effect, because an app's services can already reach all of each other's ports.
+            // `expose` has no effect, because services on one network can already reach all of each other's ports.
             "expose" => _ = reader.strings(node),
 
             "volumes" => mounts::volumes(reader, scope, name, node, s),
@@ -149,7 +161,6 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             _ => reader.unknown(node),
         }
     }
-    network::limit(reader, scope.root, at, s);
     image::read(reader, scope.app, name, at, s);
     if at.get("container_name").is_none() {
         // Add the container names that Compose 1 and 2 would generate as aliases, because some Compose files use them

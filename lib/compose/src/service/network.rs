@@ -1,12 +1,8 @@
-//! Networks and host names. All services of an app can reach each other, and those on `internal` networks nothing else.
+//! Parses networks and host names.
 
 use std::net::IpAddr;
 
-use api::{
-    Message,
-    apps::{Service, rights::NetworkRight},
-    message,
-};
+use api::{Message, apps::Service, message};
 
 use super::{Scope, lifecycle::wait_for};
 use crate::{paths, reader::Reader, yaml::Node};
@@ -41,15 +37,12 @@ pub(crate) fn declarations(reader: &mut Reader, at: &Node) {
             driver.filter(|driver| !matches!(driver.as_str(), Some("bridge" | "overlay")))
         {
             reader.unsupported(driver);
-        } else if is_internal(network) {
-            reader.change(network, message!(
-                "compose.internal-network",
-                "a service that is only on internal networks can reach all of the app's services, but not your network, the Internet or functions"
-            ));
-        } else {
-            reader.change(network, one_network());
+        } else if let Some(external) = external.filter(|external| !is_off(external)) {
+            reader.change(external, own_network());
         }
-        for (name, option) in options(network).filter(|(name, _)| *name != BINDING_OPTION) {
+        for (name, option) in
+            options(network).filter(|(name, _)| ![BINDING_OPTION, TRAFFIC_OPTION].contains(name))
+        {
             reader.ignore(option, message!(
                 "compose.network-option",
                 "the option {name} has no effect, so it does not limit access; use `internal: true` to cut services off",
@@ -62,63 +55,89 @@ pub(crate) fn declarations(reader: &mut Reader, at: &Node) {
 /// The option that binds a network's published ports to an address.
 const BINDING_OPTION: &str = "com.docker.network.bridge.host_binding_ipv4";
 
+/// The option that, if it is off, keeps the services on a network from reaching each other.
+const TRAFFIC_OPTION: &str = "com.docker.network.bridge.enable_icc";
+
+/// Stands for Docker's own bridge. No key in a file has a line break.
+const DOCKER_BRIDGE: &str = "bridge\n";
+
 fn options(network: &Node) -> impl Iterator<Item = (&str, &Node)> {
     network.get("driver_opts").into_iter().flat_map(Node::fields)
 }
 
-/// Any value but a clear "no" counts, because 0.9 accepted them all, and a typing error must not open the network.
-fn is_internal(network: &Node) -> bool {
-    let value = network.get("internal").and_then(Node::as_str);
-    value.is_some_and(|value| !["false", "no", "n", "off", ""].contains(&value.to_ascii_lowercase().as_str()))
+fn is_off(flag: &Node) -> bool {
+    let value = flag.as_str().map(str::to_ascii_lowercase);
+    value.is_some_and(|value| ["false", "no", "n", "off", "0", ""].contains(&value.as_str()))
 }
 
-/// Returns the declaration, if any, of each network that `service` is on.
-fn joined<'n>(root: &'n Node, service: &'n Node) -> Vec<Option<&'n Node>> {
+/// Any value but a clear "no" counts, because 0.9 accepted them all, and a typing error must not open the network.
+fn is_internal(network: &Node) -> bool {
+    network
+        .get("internal")
+        .is_some_and(|flag| flag.as_str().is_some() && !is_off(flag))
+}
+
+/// Returns the key and the declaration, if any, of each network that `service` is on.
+fn joined<'n>(root: &'n Node, service: &'n Node) -> Vec<(&'n str, Option<&'n Node>)> {
     let listed = service.get("networks").into_iter().flat_map(|networks| {
         let items = networks.items().iter().filter_map(Node::as_str);
         items.chain(networks.fields().map(|(name, _)| name))
     });
-    let mut names = Vec::from_iter(listed);
-    if names.is_empty() && service.get("network_mode").is_none_or(Node::is_null) {
-        names.push("default");
-    }
-    names
-        .into_iter()
-        .map(|name| root.get("networks")?.get(name))
-        .collect()
+    let listed = Vec::from_iter(listed);
+    let keys = match service.get("network_mode").and_then(Node::as_str) {
+        None | Some("" | "bridge" | "default") if !listed.is_empty() => listed,
+        None | Some("" | "host") => vec!["default"],
+        Some("bridge" | "default") => vec![DOCKER_BRIDGE],
+        Some(_) => Vec::new(),
+    };
+    let declaration = |key| root.get("networks")?.get(key);
+    keys.into_iter().map(|key| (key, declaration(key))).collect()
 }
 
 /// Returns the address for the service's ports that name none.
 pub(super) fn default_address(root: &Node, service: &Node) -> String {
-    let mut options = joined(root, service).into_iter().flatten().flat_map(options);
+    let mut options = joined(root, service)
+        .into_iter()
+        .filter_map(|(_, network)| network)
+        .flat_map(options);
     let address = options.find(|(name, _)| *name == BINDING_OPTION);
     let address = address.and_then(|(_, node)| node.as_str()?.parse::<IpAddr>().ok());
     address.map_or_else(|| "0.0.0.0".to_owned(), |address| address.to_string())
 }
 
-/// Cuts a service off if all its networks are internal.
-pub(super) fn limit(reader: &mut Reader, root: &Node, at: &Node, service: &mut Service) {
-    let networks = joined(root, at);
-    service.is_internal = !networks.is_empty()
-        && networks.iter().all(|network| network.is_some_and(is_internal))
-        && !service.no_network
-        && service.network_of.is_none()
-        && service.network_right != Some(NetworkRight::HomeNetwork);
-    if let Some(ports) = at
-        .get("ports")
-        .filter(|_| service.is_internal && !service.ports.is_empty())
-    {
-        reader.change(ports, message!(
-            "compose.internal-ports",
-            "these ports are published although the service is only on internal networks; remove them if your network must not reach it"
-        ));
+/// Records the networks that the service `name` joins, and returns whether all of them are internal.
+pub(super) fn join(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node) -> bool {
+    // A service on the home network needs a network with a route to the node, whatever the file says about `default`.
+    let is_on_host = at.get("network_mode").and_then(Node::as_str) == Some("host");
+    let networks = joined(scope.root, at);
+    let mut has_route = networks.is_empty();
+    for (key, declared) in networks {
+        let is_internal = declared.is_some_and(is_internal);
+        let is_private = declared
+            .into_iter()
+            .flat_map(options)
+            .any(|(option, flag)| option == TRAFFIC_OPTION && is_off(flag));
+        let own_name = declared.and_then(|network| network.get("name")?.as_str());
+        let mut id = own_name.map_or_else(|| format!("{}_{key}", scope.app), str::to_owned);
+        let is_alone = is_private || (is_on_host && is_internal);
+        if is_alone {
+            id = format!("{id}/{name}");
+        }
+        if reader.spend(at, 100 + id.len() + name.len()).is_none() {
+            break;
+        }
+        has_route |= is_on_host || !is_internal;
+        let network = scope.networks.entry(id).or_default();
+        network.is_internal |= is_internal || is_alone;
+        network.services.insert(name.to_owned());
     }
+    !has_route
 }
 
-fn one_network() -> Message {
+fn own_network() -> Message {
     message!(
-        "compose.one-network",
-        "all services of an app share one network, which other apps cannot join and which can reach the Internet"
+        "compose.own-network",
+        "this network belongs to the app alone, so other apps cannot join it, and it can reach the Internet"
     )
 }
 
@@ -139,7 +158,7 @@ fn undeclared(reader: &mut Reader, scope: &Scope, at: &Node, name: &str) {
             .is_some_and(|all| all.get(name).is_some()) => {}
         "default" => {}
         "host" => reader.refuse(at, host_network()),
-        _ => reader.change(at, one_network()),
+        _ => reader.change(at, own_network()),
     }
 }
 
@@ -181,7 +200,7 @@ pub(super) fn mode(reader: &mut Reader, scope: &Scope, at: &Node, service: &mut 
             service.network_of = wait_for(reader, scope, at, name, service).then(|| name.to_owned())
         }
         ("none", _) => service.no_network = true,
-        ("bridge" | "default" | "", _) => reader.no_effect(at),
+        ("bridge" | "default" | "", _) => {}
         ("host", _) => reader.change(at, super::rights::home_network()),
         _ => reader.unsupported(at),
     }

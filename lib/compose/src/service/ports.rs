@@ -1,19 +1,15 @@
 //! Parses a service's `ports`.
 
-use std::{collections::BTreeSet, net::IpAddr, ops::RangeInclusive};
+use std::{net::IpAddr, ops::RangeInclusive};
 
 use api::{
     Message,
-    access::namespaces::Network,
     apps::{MAX_PORTS, Port, Protocol, names::WebPort},
     message,
 };
 
 use super::Scope;
 use crate::{reader::Reader, yaml::Node};
-
-/// The maximum number of unpublished ports that a deployment explains.
-const MAX_NOTES: usize = 10;
 
 pub(crate) fn too_many() -> Message {
     message!(
@@ -51,6 +47,13 @@ pub(super) fn read(
             .and_then(|entry| expand(reader, service, default_address, item, &entry))
             .unwrap_or_default()
         {
+            if port.address.is_some_and(|address| address.is_loopback()) {
+                // The port is not published, but Docker would fail to bind it beside one on every address.
+                if scope.ports.len() <= 2 * MAX_PORTS && !port.is_reserved() && !scope.ports.contains(&port) {
+                    take(reader, scope, item, port);
+                }
+                continue;
+            }
             if port.is_reserved() {
                 let reason = message!(
                     "compose.port-reassigned",
@@ -63,20 +66,38 @@ pub(super) fn read(
             if scope.port_count > MAX_PORTS || ports.contains(&port) {
                 continue;
             }
-            if port.published != 0 && !scope.ports.insert((port.published, port.protocol)) {
-                reader.refuse(
-                    item,
-                    message!(
-                        "compose.port-twice",
-                        "the app publishes this port twice; choose another one"
-                    ),
-                );
-            }
+            take(reader, scope, item, port);
             scope.port_count += 1;
             ports.push(port);
         }
     }
     ports
+}
+
+/// Records that the app uses `port`, and refuses it if it overlaps with another.
+fn take(reader: &mut Reader, scope: &mut Scope, at: &Node, port: Port) {
+    let overlaps = |other: &Port| {
+        (other.published, other.protocol) == (port.published, port.protocol)
+            && other
+                .address
+                .zip(port.address)
+                .is_none_or(|(one, other)| one == other)
+    };
+    if port.published != 0 && scope.ports.iter().any(overlaps) {
+        let reason = if at.file == 0 {
+            message!(
+                "compose.port-twice",
+                "the app publishes this port twice; choose another one"
+            )
+        } else {
+            message!(
+                "compose.port-added-twice",
+                "the app publishes this port twice, because an override file adds its ports to the others; write `ports: !override` to replace them"
+            )
+        };
+        reader.refuse(at, reason);
+    }
+    scope.ports.push(port);
 }
 
 fn parse_short_syntax(text: &str) -> Entry<'_> {
@@ -111,50 +132,19 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
     Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
 }
 
-/// Returns whether a port on `address` is published, and reports how that differs from the file.
-fn is_published(reader: &mut Reader, service: &str, at: &Node, address: IpAddr, target: &str) -> bool {
-    let is_on_lan =
-        |subnets: &BTreeSet<Network>| subnets.iter().any(|subnet| subnet.contains(address.into()));
-    let (is_published, reason) = match reader.subnets.as_ref().map(is_on_lan) {
-        _ if address.is_unspecified() => return true,
-        _ if address.is_loopback() => (
-            false,
-            message!(
-                "compose.loopback-port",
-                "a port on the loopback address is not published; remove the address to publish it on every Pi, or, for a web interface, choose the port under Names in the app's settings or with `bramble app names`"
-            ),
-        ),
-        Some(true) => (
-            true,
-            message!(
-                "compose.port-address",
-                "the port is published on every address of every Pi"
-            ),
-        ),
-        Some(false) => {
-            let reason = message!(
-                "compose.private-port",
-                "port {target} of service {service} is not published, because {address} is not on a Pi's Ethernet or Wi-Fi network. The app's services can still reach it, and so can functions that you allow. To open it to your whole network, remove the address, or choose the port under Names",
-                target,
-                service,
-                address
-            );
-            if reader.notes.len() < MAX_NOTES {
-                reader.notes.push(reason.clone().sentence());
-            }
-            (false, reason)
-        }
-        None => (
-            false,
-            message!(
-                "compose.port-address-rule",
-                "if {address} is on a Pi's Ethernet or Wi-Fi network, the port is published on every address of every Pi; for any other address, such as a VPN's or Docker's, it is not published",
-                address
-            ),
-        ),
-    };
-    reader.change(at, reason);
-    is_published
+/// Explains what becomes of a port that is bound to `address`.
+fn binding(address: IpAddr) -> Message {
+    if address.is_loopback() {
+        return message!(
+            "compose.loopback-port",
+            "a port on the loopback address is not published; remove the address to publish it on every Pi, or, for a web interface, choose the port under Names in the app's settings or with `bramble app names`"
+        );
+    }
+    message!(
+        "compose.bound-port",
+        "the port is published only on {address}, and stays closed while no Pi has that address; remove the address to publish it on every Pi and for the app's names",
+        address
+    )
 }
 
 fn expand<'a>(
@@ -179,17 +169,22 @@ fn expand<'a>(
     else {
         return reader.invalid(at, "8000:80/udp");
     };
-    if !is_published(reader, service, at, address.to_canonical(), entry.target) {
+    let address = Some(address.to_canonical()).filter(|address| !address.is_unspecified());
+    if let Some(address) = address {
+        reader.change(at, binding(address));
         if protocol == Protocol::Tcp {
             let room = MAX_PORTS.saturating_sub(reader.loopback_ports.len());
             reader
                 .loopback_ports
-                .extend(targets.take(room).map(|target| WebPort {
+                .extend(targets.clone().take(room).map(|target| WebPort {
                     service: service.to_owned(),
                     target,
                 }));
         }
-        return None;
+        // A range that is not published may have any size.
+        if address.is_loopback() && targets.len() > MAX_PORTS {
+            return None;
+        }
     }
     if targets.len() > MAX_PORTS {
         reader.refuse(at, too_many());
@@ -209,6 +204,7 @@ fn expand<'a>(
                 published: published.next().unwrap_or(0),
                 target,
                 protocol,
+                address,
             })
             .collect(),
     )

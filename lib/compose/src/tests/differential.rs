@@ -25,6 +25,9 @@ fn canonical(project: &Project) -> Value {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("init")).unwrap();
     fs::write(folder.path().join("compose.yaml"), &project.compose).unwrap();
+    for file in &project.overrides {
+        fs::write(folder.path().join(&file.name), &file.compose).unwrap();
+    }
     for (path, file) in &project.files {
         fs::write(folder.path().join(path), &file.content).unwrap();
     }
@@ -50,6 +53,7 @@ fn assert_same(project: &Project) -> Value {
     let canonical = canonical(project);
     let expanded = Project {
         compose: canonical.to_string(),
+        overrides: Vec::new(),
         ..project.clone()
     };
     let [actual, expected] = [project, &expanded].map(model);
@@ -76,6 +80,7 @@ fn parser_agrees_with_docker_compose() {
             "{name}"
         );
     }
+    assert_same(&overrides::example());
     for mut entry in store::entries() {
         let required = read(None, &entry.project)
             .check

@@ -5,6 +5,7 @@ mod differential;
 mod favourites;
 mod hostile;
 mod mounts;
+mod overrides;
 mod pull_policy;
 mod syntax;
 

@@ -42,11 +42,7 @@ fn backslashes_mean_the_same_as_slashes() {
 fn path_with_backslashes_keeps_its_volume_from_an_earlier_release() {
     let project = project(&web(r"volumes: ['.\data:/data']"), &[]);
     for name in ["data-f6f147f95d44", "data-3a6eb0790f39"] {
-        let surroundings = crate::Surroundings {
-            volumes: [name.to_owned()].into(),
-            ..Default::default()
-        };
-        let reading = crate::read_for_bramble(Some("shop"), &project, surroundings);
+        let reading = crate::read_for_bramble(Some("shop"), &project, [name.to_owned()].into());
         assert_eq!(Vec::from_iter(reading.model.unwrap().volumes.into_keys()), [name]);
     }
 }

@@ -100,10 +100,16 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
             ["settings.conf", "user root\n"],
             [".env", "WORD=blackberry\n"],
             ["notes.txt", "private"],
+            [
+                "compose.override.yaml",
+                "services:\n  writer:\n    labels: [a=b]\n"
+            ],
         ])],
     );
     browser.wait_for_visible_text("#files", "config/settings.conf");
     browser.wait_for_visible_text("#left-out", "One other file");
+    browser.wait_for_visible_text("#findings", "Line 3 of compose.override.yaml");
+    assert!(browser.field_value("#overrides textarea").contains("labels"));
     browser.click("#variable-PASSWORD + button");
     browser.wait_for_visible_text("#verdict", "can run this file");
     browser.click("#namespaces [value=openfaas-fn]");
@@ -195,7 +201,7 @@ fn an_extra_name_ends_the_sessions_that_were_opened_there(visit: &Visit) {
         "document.querySelector('#names [name=port]').length > 1",
     );
     browser.click("#tab-options");
-    browser.choose("#names [name=port]", "writer:80 (bound to 127.0.0.1)");
+    browser.choose("#names [name=port]", "writer:80 (bound to one address)");
     browser.fill("#names [name=extra]", "Diary.lan");
     browser.click("#names button");
     browser.wait_for_visible_text("dialog.confirm", "Everyone on your network");

@@ -1,6 +1,6 @@
 //! Tests that an app deployed by an older release survives while the Pis are updated one at a time.
 
-use std::{fs, path::PathBuf};
+use std::{fs, net::TcpStream, path::PathBuf};
 
 use api::apps::losses;
 use serde_json::{Value, json};
@@ -157,6 +157,51 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
     if release() >= Release::V0_8 {
         let replaced = use_copy(&bramble, &earlier_copies(&bramble)[0]);
         assert!(replaced.ends_with("moved-back\ndiary:1\ndiary:2\n"), "{replaced}");
+    }
+}
+
+#[test]
+fn app_loses_the_access_that_its_file_rules_out_and_keeps_its_data() {
+    if release() != Release::V0_10 {
+        println!("omitted: the test expects the access that 0.10 gave");
+        return;
+    }
+    let Some(mut bramble) = start(&[released()]) else {
+        return;
+    };
+    let service = "image: 'debian-tools:test', command: [socat, 'TCP-LISTEN:80,fork', 'SYSTEM:echo hello'], stop_signal: SIGKILL";
+    let pi = bramble.lan.hosts[0].address();
+    let compose = format!(
+        "services:
+  db: {{{service}, networks: [back], ports: ['8001:80'], volumes: ['./data:/data']}}
+  web: {{{service}, ports: ['{pi}:8002:80', '10.77.0.200:8003:80', '80']}}
+networks:
+  back: {{internal: true}}"
+    );
+    bramble.change("PUT", "/api/v1/apps/diary", &json!({"compose": compose}));
+    bramble.wait_for_status("diary", "running");
+    let run = |bramble: &Bramble, service: &str, script: &str| {
+        let (engine, filter) = (bramble.engine(0), format!("name=-{service}$"));
+        let id = engine.docker(&["ps", "-q", "--filter", &filter]).ok()?;
+        engine.docker(&["exec", &id, "sh", "-c", script]).ok()
+    };
+    let open_ports = |bramble: &Bramble| {
+        let is_open = |port: &u16| bramble.lan.on_laptop(|| TcpStream::connect((pi, *port)).is_ok());
+        Vec::from_iter([8001, 8002, 8003, 30000].into_iter().filter(is_open))
+    };
+    let connect = "timeout 3 socat -u /dev/null TCP:db:80";
+    run(&bramble, "db", "echo kept >/data/entries").unwrap();
+    bramble.wait("every port to open", || open_ports(&bramble).len() == 4);
+    assert!(run(&bramble, "web", connect).is_some());
+
+    update(&mut bramble, 0);
+    bramble.wait("the ports to close", || open_ports(&bramble) == [8002, 30000]);
+    bramble.wait_for_status("diary", "running");
+    assert_eq!(run(&bramble, "db", "cat /data/entries").unwrap(), "kept");
+    assert!(run(&bramble, "web", "true").is_some() && run(&bramble, "web", connect).is_none());
+    let problems = || bramble.send("GET", "/api/v1/problems", &Value::Null).text();
+    for advice in ["db:80/tcp. To open one", "share a network", "10.77.0.200:8003"] {
+        bramble.wait(advice, || problems().contains(advice));
     }
 }
 

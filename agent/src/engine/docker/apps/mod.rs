@@ -286,10 +286,7 @@ impl DockerEngine {
         let added = found.host_config.and_then(|host| host.cap_add);
         // Some versions of Docker add the prefix `CAP_`.
         if added.iter().flatten().any(|name| name.ends_with(NET_RAW)) {
-            let container_labels = found.config.and_then(|config| config.labels).unwrap_or_default();
-            let label = |key: &str| container_labels.get(key).cloned().unwrap_or_default();
-            let network = self.app_network(&label(labels::APP), &label(labels::APP_COPY));
-            self.confine_app_network(&connection.docker, &network).await?;
+            self.confine_app_networks(&connection.docker).await?;
         }
         connection
             .docker
@@ -331,9 +328,12 @@ impl DockerEngine {
         removed.map_err(|error| self.app_error(error))
     }
 
-    /// Removes the unused networks and Docker volumes of `copy`, or of all copies. No data is deleted, because these
-    /// volumes only refer to the copy's directories.
-    pub(crate) async fn remove_app_resources(&self, copy: Option<Generation>) -> Result<(), EngineError> {
+    /// Removes the unused networks of `copy`, or of all copies, except those named in `keep`.
+    async fn remove_app_networks(
+        &self,
+        copy: Option<Generation>,
+        keep: &[String],
+    ) -> Result<(), EngineError> {
         let docker = self.connection()?.docker;
         let options = ListNetworksOptionsBuilder::new()
             .filters(&self.app_filter(copy))
@@ -342,10 +342,21 @@ impl DockerEngine {
             .list_networks(Some(options))
             .await
             .map_err(|error| self.app_error(error))?;
-        for id in networks.into_iter().filter_map(|network| network.id) {
+        let obsolete = networks
+            .into_iter()
+            .filter(|network| network.name.as_ref().is_none_or(|name| !keep.contains(name)));
+        for id in obsolete.filter_map(|network| network.id) {
             // Docker refuses to remove a network that is in use.
             _ = docker.remove_network(&id).await;
         }
+        Ok(())
+    }
+
+    /// Removes the unused networks and Docker volumes of `copy`, or of all copies. No data is deleted, because these
+    /// volumes only refer to the copy's directories.
+    pub(crate) async fn remove_app_resources(&self, copy: Option<Generation>) -> Result<(), EngineError> {
+        self.remove_app_networks(copy, &[]).await?;
+        let docker = self.connection()?.docker;
         let options = ListVolumesOptionsBuilder::new()
             .filters(&self.app_filter(copy))
             .build();

@@ -1,11 +1,11 @@
-//! Creates the Docker networks of an app, and decides which of them a service joins.
+//! Creates the Docker networks of an app, and connects its services to them.
 //!
-//! An app has one network. If it has internal services, they are on a second one, which Docker does not route anywhere, and
-//! the other services are on both. A service with that right also joins the [home network](super::home_network).
+//! `api::apps::networks` derives them from the model. A service with that right also joins the
+//! [home network](super::home_network).
 
 use std::net::IpAddr;
 
-use api::Generation;
+use api::{Generation, apps::networks::AppNetwork, message};
 use bollard::models::{EndpointSettings, Network, NetworkConnectRequest, NetworkCreateRequest};
 
 use super::{
@@ -25,51 +25,53 @@ pub(super) struct Links {
 }
 
 impl DockerEngine {
-    /// Returns the name of the Docker network for this app and volume copy. The app's container names start with the
-    /// same string.
+    /// Returns the name of the first Docker network for this app and volume copy. The names of the app's containers and
+    /// other networks start with the same string.
     pub(super) fn app_network(&self, app: &str, copy: &str) -> String {
         format!("bramble-app-{app}-{copy}-{}", self.config.node.tail())
     }
 
-    /// Creates the networks that `new` needs. `name` is that of its app's network.
+    /// Creates the networks that `new` needs. `name` is that of its app's first network.
     pub(super) async fn prepare_networks(
         &self,
         name: &str,
         new: &NewContainer<'_>,
     ) -> Result<Links, EngineError> {
+        let model = new.order.model.clone().unwrap_or_default();
+        let name_of = |network: AppNetwork| format!("{name}{}", network.suffix());
+        // Networks that an edit has made obsolete would keep their subnets.
+        let needed = Vec::from_iter(model.networks().into_iter().map(name_of));
+        self.remove_app_networks(Some(new.copy), &needed).await?;
+        let mut joined = model.networks_of(new.service).into_iter();
+        // A service without a network of its own joins none, but `NET_RAW` needs one to check the firewall on.
+        let first = joined.next().or(model.networks().pop_first()).unwrap_or_default();
         let own = self
-            .ensure_app_network(self.request_for(name, new.copy, false))
+            .ensure_app_network(self.request_for(&name_of(first), new.copy, first.is_internal))
             .await?;
         let mut links = Links {
-            network: name.to_owned(),
-            gateway: self.networks.lock().await.gateway(),
+            network: name_of(first),
+            gateway: self
+                .networks
+                .lock()
+                .await
+                .gateway()
+                .filter(|_| !first.is_internal),
             others: Vec::new(),
         };
+        for network in joined {
+            self.ensure_app_network(self.request_for(&name_of(network), new.copy, network.is_internal))
+                .await?;
+            let endpoint = EndpointSettings {
+                aliases: Some(new.aliases.clone()),
+                ..EndpointSettings::default()
+            };
+            links.others.push((name_of(network), endpoint));
+        }
         if new.network_of.is_some() || new.service.no_network {
             return Ok(links);
         }
-        if new
-            .order
-            .model
-            .as_ref()
-            .is_some_and(|model| model.has_internal_services())
-        {
-            let internal = format!("{name}-internal");
-            self.ensure_app_network(self.request_for(&internal, new.copy, true))
-                .await?;
+        if model.has_internal_services() {
             self.guard_internal_networks(&self.connection()?.docker).await;
-            if new.service.is_internal {
-                (links.network, links.gateway) = (internal, None);
-            } else {
-                let aliases = Some(new.aliases.clone());
-                links.others.push((
-                    internal,
-                    EndpointSettings {
-                        aliases,
-                        ..EndpointSettings::default()
-                    },
-                ));
-            }
         }
         if let Some(address) = new.order.grant_for(new.service).and_then(|grant| grant.address) {
             let (request, endpoint) = self.home_network(address).await?;
@@ -127,6 +129,15 @@ impl DockerEngine {
             }
             Ok(network::remove_duplicates(&docker, found, is_own).await)
         };
-        ensured.await.map_err(|error| self.app_error(error))
+        ensured.await.map_err(|error: bollard::errors::Error| {
+            // Docker's wording differs between versions.
+            if ["address pool", "fully subnetted"].iter().any(|text| error.to_string().contains(text)) {
+                return EngineError::Refused(message!(
+                    "apps.no-subnet",
+                    "Docker has no subnet left for the app's networks; move an app to another Pi, or set `default-address-pools` in /etc/docker/daemon.json"
+                ));
+            }
+            self.app_error(error)
+        })
     }
 }

@@ -83,9 +83,7 @@ impl UnusedCopy {
     }
 
     pub(super) fn needs_v0_10(&self) -> bool {
-        self.edition()
-            .is_some_and(|edition| edition.outline.network_right.is_some())
-            || self.location.folder.is_some()
+        self.location.folder.is_some()
             || matches!(self.origin(), Some(Origin::IncompleteMove | Origin::Found))
     }
 

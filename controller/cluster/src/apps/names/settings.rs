@@ -77,11 +77,12 @@ fn exposure(name: &str, port: &WebPort) -> Message {
     )
 }
 
-/// Returns a reminder if the app's names lead to a port that is not among `published`.
+/// Returns a reminder if the app's names lead to a port that is not among `published`, or only on one address.
 pub fn reminder(name: &str, settings: &NameSettings, published: &ports::Published) -> Option<Message> {
     let port = settings.port.as_ref()?;
     let mut ports = published.get(&port.service).into_iter().flatten();
-    let is_published = ports.any(|other| (other.target, other.protocol) == (port.target, Protocol::Tcp));
+    let is_published = ports
+        .any(|other| (other.target, other.protocol, other.address) == (port.target, Protocol::Tcp, None));
     (!is_published).then(|| exposure(name, port))
 }
 

@@ -18,6 +18,9 @@ use crate::{
 /// The time that an app may take to start, which includes pulling its images.
 const START_TIME: Duration = Duration::from_mins(30);
 
+/// The time that a Pi may take to get its address back, for example from a router that restarts.
+const ADDRESS_TIME: Duration = Duration::from_secs(45);
+
 /// How long an app must run before the all-clear, after it had stopped and after it kept crashing.
 const RUN_AFTER_STOP: Duration = Duration::from_secs(90);
 const RUN_AFTER_CRASHES: Duration = Duration::from_mins(10);
@@ -33,7 +36,7 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
         } else if !app.stopped {
             check_running(evidence, name, app, survey);
         }
-        check_exposure(evidence, name, app, survey);
+        check_limits(evidence, name, app, survey);
         check_standby(evidence, name, app, survey);
         check_backup(evidence, name, app, survey);
     }
@@ -173,29 +176,42 @@ fn check_running(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Su
     survey.add(stopped(&page(name), text, fix), onset);
 }
 
-fn check_exposure(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Survey) {
-    let id = ProblemKind::AppExposed.id(name);
-    let Some(exposure) = evidence.memory.apps.exposure(name, app) else {
-        survey.unknown.insert(id);
+fn check_limits(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Survey) {
+    let (id, nodes) = (
+        ProblemKind::AppAccessClosed.id(name),
+        evidence.memory.nodes(evidence.state),
+    );
+    let missing = apps::limits::missing_addresses(nodes, app).filter(|_| !app.stopped);
+    let (texts, delay) = if let Some(closed) = apps::limits::closed(app) {
+        let texts = [
+            message!(
+                "problems.app-access-closed",
+                "The app {name} has lost access that its Compose file does not allow",
+                name
+            ),
+            Message::join(" ", [closed].into_iter().chain(missing.into_iter().flatten())),
+            message!(
+                "problems.app-access-closed-fix",
+                "If you need that access, edit the file on the app's page, or run `bramble app up` with the changed file. If not, deploy the app again as it is, which clears this problem."
+            ),
+        ];
+        (texts, Duration::ZERO)
+    } else if let Some([text, fix]) = missing {
+        let title = message!(
+            "problems.app-address-missing",
+            "The app {name} has a port on an address that no Pi has",
+            name
+        );
+        ([title, text, fix], ADDRESS_TIME)
+    } else {
+        survey
+            .unknown
+            .extend((!apps::limits::knows_addresses(nodes)).then_some(id));
         return;
     };
-    let Some(text) = exposure.text() else { return };
-    let texts = [
-        message!(
-            "problems.app-exposed",
-            "The app {name} has more access than its Compose file allows",
-            name
-        ),
-        text,
-        message!(
-            "problems.app-exposed-fix",
-            "Select Restrict access on its page, or run `bramble app close {name}`. If you want that access, edit the file to say so.",
-            name
-        ),
-    ];
     survey.add(
-        Problem::new(&id, Severity::Serious, &page(name), texts),
-        Onset::After(Duration::ZERO),
+        Problem::new(&id, Severity::Warning, &page(name), texts),
+        Onset::After(delay),
     );
 }
 

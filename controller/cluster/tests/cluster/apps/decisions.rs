@@ -139,6 +139,7 @@ fn apps_need_up_to_date_controllers() {
 fn publishing(published: u16, protocol: Protocol) -> Outline {
     let mut outline = outline(64);
     outline.services.get_mut("db").unwrap().ports = vec![Port {
+        address: None,
         published,
         target: 3306,
         protocol,

@@ -3,10 +3,10 @@
 
 mod availability;
 mod decisions;
-mod exposure;
 mod found;
 mod harness;
 mod lease;
+mod limits;
 mod losses;
 mod model;
 mod names;

@@ -25,6 +25,7 @@ use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 fn publishing(services: &[(&str, u16)]) -> Outline {
     let service = |(name, target): &(&str, u16)| {
         let port = Port {
+            address: None,
             published: 0,
             target: *target,
             protocol: Protocol::Tcp,

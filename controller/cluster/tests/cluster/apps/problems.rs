@@ -21,15 +21,15 @@ use cluster::{
 use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
 /// A leader, and the changes that it has recorded: `+ID` when a problem began, and `-KEY` when it ended.
-struct Watch {
-    leader: Leader,
+pub(super) struct Watch {
+    pub(super) leader: Leader,
     tracker: Tracker,
     crashes: u32,
     changes: Vec<String>,
 }
 
 impl Watch {
-    fn new(leader: Leader) -> Self {
+    pub(super) fn new(leader: Leader) -> Self {
         Self {
             leader,
             tracker: Tracker::default(),
@@ -51,7 +51,7 @@ impl Watch {
         evidence.survey()
     }
 
-    fn listed(&self, id: &str) -> Option<ProblemDetails> {
+    pub(super) fn listed(&self, id: &str) -> Option<ProblemDetails> {
         let problems = current(&self.leader.state, self.survey(), &self.tracker).into_iter();
         problems
             .map(|problem| problem.details)
@@ -107,7 +107,7 @@ impl Watch {
     }
 
     /// Forgets everything that a new leader would not know.
-    fn elect(&mut self) {
+    pub(super) fn elect(&mut self) {
         self.tracker = Tracker::default();
         self.leader.memory = LeaderMemory::new(&self.leader.state, self.leader.now());
     }
@@ -208,6 +208,7 @@ fn exited_service_is_a_problem_only_if_it_publishes_a_port() {
     assert!(watch.spend(ServicePhase::Completed, 60).changes.is_empty());
 
     let port = Port {
+        address: None,
         published: 8000,
         target: 80,
         protocol: Protocol::Tcp,

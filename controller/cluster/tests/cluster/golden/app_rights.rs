@@ -1,4 +1,4 @@
-//! Golden files for an app's network right.
+//! Golden files for an app's network right and its limits on access.
 
 use api::apps::rights::{Grant, NetworkRight};
 use cluster::{AppAction, Command, apps::AppChange};
@@ -29,4 +29,35 @@ fn network_rights_match_their_golden_files() {
         state.apply(command).into_result().unwrap();
     }
     matches_golden("state-app-right", &state);
+}
+
+#[test]
+fn limits_on_access_match_their_golden_files() {
+    let mut state = one_node();
+    let put = put("shop", 3306, false);
+    let AppAction::PutApp {
+        definition,
+        mut outline,
+        ..
+    } = put.clone()
+    else {
+        unreachable!()
+    };
+    state
+        .apply(Command::by_user("ada", AT, put))
+        .into_result()
+        .unwrap();
+    outline.services.get_mut("db").unwrap().ports[0].address = Some([192, 168, 1, 7].into());
+    outline.limits.internal.insert("cache".to_owned());
+    outline.limits.separates_services = true;
+    outline.limits.closed = vec![api::message!("example.closed", "A port is closed.").into()];
+    let change = AppChange::Limit {
+        version: state.apps().get("shop").unwrap().version,
+        definition,
+        outline: Box::new(outline),
+    };
+    let command = Command::by_bramble(AT, AppAction::change("shop", change));
+    matches_golden("command-app-limit", &command);
+    state.apply(command).into_result().unwrap();
+    matches_golden("state-app-limits", &state);
 }

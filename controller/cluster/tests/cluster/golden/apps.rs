@@ -31,6 +31,7 @@ pub(super) fn put(name: &str, published: u16, restoring: bool) -> AppAction {
         image: "mariadb:11".to_owned(),
         platform: Some("linux/arm64".parse().unwrap()),
         ports: vec![Port {
+            address: None,
             published,
             target: 3306,
             protocol: Protocol::Tcp,
@@ -42,6 +43,7 @@ pub(super) fn put(name: &str, published: u16, restoring: bool) -> AppAction {
         definition: sealed("YXBw"),
         outline: Outline {
             network_right: None,
+            limits: Default::default(),
             services: [("db".to_owned(), service)].into(),
             volumes: ["data".to_owned()].into(),
             memory: Memory::from_mib(256),

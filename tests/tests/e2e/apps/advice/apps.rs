@@ -189,24 +189,16 @@ pub(super) fn update_lost_in_recovery(row: Row) -> Option<Cleared> {
     Some(owner.sees_it_clear())
 }
 
-/// The model that this leaves is the one that 0.9 stored for any address.
-pub(super) fn port_on_a_vpn_address(row: Row) -> Option<Cleared> {
-    let (mut owner, operator) = start(row)?;
+pub(super) fn port_on_a_missing_address(row: Row) -> Option<Cleared> {
+    let (mut owner, _) = start(row)?;
     let pi = owner.pis.lan.hosts[0].address();
-    owner.pis.lan.hosts[0].run("ip address add 100.64.0.7/24 dev eth0");
-    let compose = format!("services:\n  web: {{{GREETER}, ports: ['100.64.0.7:8001:80']}}");
-    owner.wait("the port to be published", |owner| {
-        owner.request("PUT", APP, &json!({"compose": compose}))["services"][0]["ports"]
-            .get(0)
-            .cloned()
-    });
-    owner.pis.lan.hosts[0]
-        .run("ip address del 100.64.0.7/24 dev eth0 && ip tuntap add vpn0 mode tun && ip address add 100.64.0.7/24 dev vpn0");
+    let bound_to = |address: &str| json!({"compose": format!("services:\n  web: {{{GREETER}, ports: ['{address}:8001:80']}}")});
+    owner.request("PUT", APP, &bound_to("10.77.0.200"));
     owner.sees_problem();
-    assert!(greets_laptop(&owner.pis, pi, 8001), "it works as before");
-    operator.succeeds("app close files");
-    owner.wait("the port to close", |owner| {
-        (!greets_laptop(&owner.pis, pi, 8001)).then_some(())
+    assert!(!greets_laptop(&owner.pis, pi, 8001));
+    owner.request("PUT", APP, &bound_to(&pi.to_string()));
+    owner.wait("the port to open", |owner| {
+        greets_laptop(&owner.pis, pi, 8001).then_some(())
     });
     Some(owner.sees_it_clear())
 }

@@ -17,7 +17,7 @@ mod long {
         apps::exited_published_service, AppStopped,      1, "bramble app logs files";
         apps::repeated_crashes,         AppCrashing,     1, "stop or remove it";
         apps::update_lost_in_recovery,  AppImagesDiffer, 1, "select Start";
-        apps::port_on_a_vpn_address,    AppExposed,      1, "bramble app close files";
+        apps::port_on_a_missing_address, AppAccessClosed, 1, "change it in the Compose file";
         apps::no_space_for_an_update,    AppCopies,       1, "Delete the earlier copies";
         apps::no_space_for_a_standby,    StandbyFailing,  1, "has enough free space";
         apps::no_backup_yet,            AppNotBackedUp,  0, "Download a backup";
