@@ -1,8 +1,10 @@
-//! The unencrypted header of a backup file, and the protocol for saving backups on a USB stick.
+//! The unencrypted header of a backup file, the parts that can be restored alone, and the protocol for saving backups on
+//! a USB stick.
 //!
 //! See `cluster::backup` for the contents of a backup, and `controller::backup` for its encryption.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -179,6 +181,28 @@ pub struct StickReport {
 impl Versioned for StickReport {
     const NAME: &'static str = "USB stick report";
     const VERSION: u32 = 1;
+}
+
+/// The response, with status 409, to a restore into a bramble that is in use, if nothing was selected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestoreChoices {
+    /// The error and how to fix it, in English.
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Message")]
+    pub error: Message,
+    /// The parts of the backup that the bramble lacks.
+    pub choices: Vec<RestoreChoice>,
+}
+
+/// A part of a backup that can be restored on its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestoreChoice {
+    /// The value of `select` for POST `/api/v1/restore/selection`, such as `pupil:emil`.
+    pub select: String,
+    /// The name of the part, and of everything that comes back with it.
+    #[serde(flatten, with = "i18n::text")]
+    #[schemars(!flatten, with = "Message")]
+    pub text: Message,
 }
 
 #[cfg(test)]

@@ -111,7 +111,7 @@ part_apps() {
   ask near DELETE "/api/v1/apps/mosquitto?volumes=true"
   until_it "$patience" "the deletion of the volumes" has_no_volumes far "/run/bramble-disks/mounted/$disk"
   began=$SECONDS
-  transfer "/api/v1/restore?confirmed=true" -H "X-Bramble-Passphrase: ${passphrase// /%20}" -T "$backup" | jq -c '.added // .'
+  transfer "/api/v1/restore/apps/mosquitto" -H "X-Bramble-Passphrase: ${passphrase// /%20}" -T "$backup" | jq -c '.added // .'
   echo "restored in $((SECONDS - began)) s"
   until_it "$patience" "the restored app" app_runs_on "$second" "$disk"
   check_system near

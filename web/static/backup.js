@@ -1,8 +1,9 @@
 // Backups: made, restored, and copied to a USB stick.
 
-import { $, say } from "./dom.js";
+import { $, say, sayWithCode } from "./dom.js";
 import { Refusal, get, send } from "./api.js";
-import { chosenPassphrase, downloadBackup, restoreBackup } from "./backup/transfer.js";
+import { restoreChoices } from "./backup/choices.js";
+import { chosenPassphrase, downloadBackup } from "./backup/transfer.js";
 import { attempt, sends } from "./form.js";
 import { loads } from "./setting.js";
 import { LANGUAGE, t } from "./texts.js";
@@ -45,29 +46,19 @@ $("no-sticks").addEventListener("click", () => attempt(async () => {
   await look();
 }));
 
-/** Whether somebody has read what restoring does to a bramble that is in use: then the next press goes on. */
-let told = false;
-const press = $("restore").querySelector("button");
-function tell(now) {
-  told = now;
-  say(press, now ? t("backup.add") : t("backup.restore"));
-}
-$("restore").addEventListener("change", () => tell(false));
+const choices = restoreChoices($("restore").elements);
+$("restore").querySelector("fieldset").append(choices.element);
 
-sends($("restore"), async ({ file, passphrase, app, rename, pi, stopped }) => {
+sends($("restore"), async ({ app, rename, pi, stopped }) => {
   const [only, as, node] = [app, rename, pi].map(({ value }) => value.trim());
   if (!only && (as || node || stopped.checked)) throw new Refusal(0, t("backup.which_app"));
   const query = new URLSearchParams(Object.entries({ as, node, stopped: stopped.checked }).filter(([, value]) => value));
-  const path = only ? `/api/v1/restore/apps/${encodeURIComponent(only)}?${query}` : `/api/v1/restore?confirmed=${told}`;
-  tell(false);
+  const path = only ? `/api/v1/restore/apps/${encodeURIComponent(only)}?${query}` : "/api/v1/restore";
+  if (only) choices.clear();
   say($("restored"), t("backup.restoring"));
-  try {
-    say($("restored"), await restoreBackup(path, { file, passphrase }));
-  } catch (error) {
-    say($("restored"), "");
-    tell(error.status === 428);
-    throw error;
-  }
+  const summary = await choices.restore(path).finally(() => say($("restored"), ""));
+  if (!summary) return;
+  sayWithCode($("restored"), summary);
   $("restore").reset();
   await look();
 });

@@ -29,17 +29,17 @@ function showGiven(certificate) {
 }
 
 async function look() {
-  const { only, fingerprint, certificate, port } = await get(PATH);
+  const { only, only_pending: isPending = false, fingerprint, certificate, port } = await get(PATH);
   const isOn = Boolean(port && fingerprint);
   say($("https-status"), isOn && only ? t("https.is_only") : isOn ? t("https.is_beside") : t("https.is_off")).className = `status ${isOn ? "good" : "rest"}`;
-  say($("https-state"), isOn ? "" : port ? t("https.not_yet") : t("https.no_port"));
+  say($("https-state"), isOn && isPending ? t("https.only_pending") : isOn ? "" : port ? t("https.not_yet") : t("https.no_port"));
   say($("fingerprint"), fingerprint);
   $("authority").hidden = !fingerprint;
   $("https-address").replaceChildren(isEncrypted ? t("https.encrypted") : isOn ? link(port) : "");
   const box = $("https-only").elements.only;
-  box.checked = only;
+  box.checked = only || isPending;
   // Whoever switches it on has to have got in that way.
-  for (const control of [box, $("https-only").querySelector("button")]) control.disabled = !isEncrypted && !only;
+  for (const control of [box, $("https-only").querySelector("button")]) control.disabled = !isEncrypted && !box.checked;
   showGiven(certificate);
 }
 

@@ -64,6 +64,9 @@ pub struct KeyedChain {
 pub struct Https {
     /// Whether plain HTTP is redirected or refused.
     pub only: bool,
+    /// Whether a restored backup will turn `only` on, as soon as an admin connects over HTTPS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_pending: bool,
     /// The SHA-256 fingerprint of the bramble's certificate authority, as browsers display it. Omitted if the authority
     /// cannot be created yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -79,7 +79,7 @@ pub struct BackupResult {
     pub warnings: Vec<crate::Reason>,
 }
 
-/// Response to POST `/api/v1/restore` and `/api/v1/restore/apps/{name}`.
+/// Response to POST `/api/v1/restore`, `/api/v1/restore/selection` and `/api/v1/restore/apps/{name}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Restored {
     /// The name of the bramble that the backup came from.
@@ -103,7 +103,7 @@ pub struct Restored {
     /// The volumes that were restored empty because the backup excludes them, as `APP/VOLUME`. Their apps are stopped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub empty_volumes: Vec<String>,
-    /// Warnings about the restored apps and pupils, and about missing files, as sentences.
+    /// Warnings about the restored apps, users and pupils, and about missing files, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::Reason>,
 }

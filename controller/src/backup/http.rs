@@ -12,13 +12,13 @@ use api::{
 use axum::{
     Extension, Json,
     body::{Body, Bytes},
-    extract::{Path, Query, State},
+    extract::{Path, Query, RawQuery, State},
     response::{IntoResponse, Response},
 };
 use cluster::{
     SettingsAction,
     access::permissions::Permission::ChangeNodes,
-    backup::{self, Changes},
+    backup,
     settings::sticks::{SavedBackup, StickBackups},
 };
 use http::{HeaderMap, StatusCode, header};
@@ -35,6 +35,8 @@ use super::{
     file::{BadBackup, Head, PassphraseKey},
     make::Key,
     one_app::{Destination, not_in_backup},
+    plan::{Outcome, Request},
+    restore::Backup,
     results::Download,
     stick,
     upload::Upload,
@@ -44,6 +46,7 @@ use crate::{
     access::auth::Auth,
     http::{Allow, ApiError, Route, SignedIn, Tag, V1Error, get, post, put, read_json},
     leader::{Bramble, Vault, VaultError},
+    settings::https::enforce_pending,
 };
 
 /// The minimum passphrase length, in characters. It equals the join key's minimum, because both can be guessed offline.
@@ -80,15 +83,22 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
         post("/api/v1/restore", ChangeNodes, restore)
             .doc(
                 Tag::Backups,
-                "Restore a backup. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
+                "Restore a backup to a new bramble, or list what can be selected in one that is in use. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
             )
-            .describe(|op| op.file_body("application/octet-stream")),
+            .describe(|op| op.file_body("application/octet-stream").returns::<v1::Restored>()),
+        // Release 0.10 would ignore a selection on the route above, and restore everything.
+        post("/api/v1/restore/selection", ChangeNodes, restore)
+            .doc(
+                Tag::Backups,
+                "Restore the selected parts of a backup. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
+            )
+            .describe(|op| op.file_body("application/octet-stream").returns::<v1::Restored>().query::<Selection>()),
         post("/api/v1/restore/apps/{name}", ChangeNodes, restore_one_app)
             .doc(
                 Tag::Backups,
                 "Restore one app from a backup. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
             )
-            .describe(|op| op.file_body("application/octet-stream")),
+            .describe(|op| op.file_body("application/octet-stream").returns::<v1::Restored>()),
         get("/api/v1/backup/settings", ChangeNodes, settings).doc(
             Tag::Backups,
             "Get the USB backup setting, the last USB backup, and the images and volumes that backups do not include",
@@ -261,10 +271,28 @@ async fn result(
 /// The query of `/api/v1/restore`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Confirmation {
-    /// Confirms restoring into a bramble that is in use. Without this confirmation, the response is 428 and describes
-    /// what would be added.
+    /// Confirms restoring the selection into a bramble that is in use. Without this confirmation, the response is 428
+    /// and names what would be added.
     #[serde(default)]
     confirmed: bool,
+}
+
+/// The rest of the query of `/api/v1/restore/selection`.
+#[derive(Debug, JsonSchema)]
+struct Selection {
+    /// What to restore: `all`, or `KIND:NAME`, such as `pupil:Emil`. The kinds are `class`, `pupil`, `app`, `function`,
+    /// `user`, `secret`, `namespace`, `setting` and `wheel`. Repeat the parameter to select more.
+    select: Vec<String>,
+}
+
+impl Selection {
+    /// [`Query`] cannot read a repeated parameter.
+    fn parse(query: &str) -> Self {
+        let pairs = form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key == "select");
+        Self {
+            select: pairs.map(|(_, name)| name.into_owned()).collect(),
+        }
+    }
 }
 
 fn passphrase(headers: &HeaderMap) -> Result<Zeroizing<String>, ApiError> {
@@ -281,40 +309,22 @@ fn passphrase(headers: &HeaderMap) -> Result<Zeroizing<String>, ApiError> {
     Ok(Zeroizing::new(passphrase.into_owned()))
 }
 
-/// Adds everything in the backup that this bramble does not have yet.
+/// Adds the selected parts of the backup that this bramble does not have yet.
 async fn restore(
     State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Query(Confirmation { confirmed }): Query<Confirmation>,
+    RawQuery(query): RawQuery,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<v1::Restored>, V1Error> {
-    let passphrase = passphrase(&headers)?;
-    // Finish the restore even if the client disconnects. Queued calls are restored only together with their functions,
-    // so stopping half-way could leave them out.
-    let restored = tokio::spawn(async move {
-        let mut upload = Upload::new(body);
-        let restored = match open_archive(&backups.auth, &headers, &passphrase, &mut upload).await {
-            Ok(Some(reader)) => backups.restore_archive(&user, reader, confirmed).await,
-            Ok(None) => {
-                let length = headers.get(header::CONTENT_LENGTH);
-                let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-                let file = backups.receive_backup(length, upload.into_body()).await?;
-                let head = Head::read(&mut BufReader::new(&file))?;
-                let key = key(&backups.auth, &headers, &passphrase, head.salt()?, None).await?;
-                return backups
-                    .restore(&user, file, key, confirmed, Changes::default())
-                    .await;
-            }
-            Err(error) => Err(error),
-        };
-        upload.discard().await;
-        restored
-    });
-    let restored = restored
-        .await
-        .unwrap_or_else(|error| Err(ApiError::unavailable(error.to_string())));
-    Ok(Json(restored?))
+) -> Result<Response, V1Error> {
+    let request = Request {
+        user,
+        select: Selection::parse(&query.unwrap_or_default()).select,
+        confirmed,
+        destination: Destination::default(),
+    };
+    respond(backups, request, headers, body).await
 }
 
 /// Restores a single app from the uploaded backup.
@@ -325,21 +335,91 @@ async fn restore_one_app(
     Query(destination): Query<Destination>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<v1::Restored>, V1Error> {
+) -> Result<Response, V1Error> {
+    let request = Request {
+        user,
+        select: vec![format!("app:{name}")],
+        confirmed: true,
+        destination,
+    };
+    respond(backups, request, headers, body).await
+}
+
+async fn respond(
+    backups: Backups,
+    request: Request,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, V1Error> {
     let passphrase = passphrase(&headers)?;
-    let mut upload = Upload::new(body);
+    // Finish the restore even if the client disconnects. Queued calls are restored only together with their functions,
+    // so stopping half-way could leave them out.
+    let outcome = tokio::spawn(async move {
+        let outcome = restore_upload(&backups, &request, &headers, &passphrase, Upload::new(body)).await;
+        enforce_pending(&backups.bramble, &request.user, &headers).await;
+        let is_pending = backups.bramble.state().https().only_pending;
+        outcome.map(|outcome| (outcome, is_pending))
+    });
+    let (outcome, is_pending) = outcome
+        .await
+        .unwrap_or_else(|error| Err(ApiError::unavailable(error.to_string())))?;
+    Ok(match outcome {
+        Ok(mut restored) => {
+            let pending = message!(
+                "backup.https-only-pending",
+                "HTTPS only turns on as soon as an admin uses this bramble over HTTPS. Install its certificate from Settings > HTTPS, then open the https:// address."
+            );
+            restored.warnings.extend(is_pending.then(|| pending.into()));
+            Json(restored).into_response()
+        }
+        Err(choices) => (StatusCode::CONFLICT, Json(choices)).into_response(),
+    })
+}
+
+async fn restore_upload(
+    backups: &Backups,
+    request: &Request,
+    headers: &HeaderMap,
+    passphrase: &str,
+    mut upload: Upload,
+) -> Result<Outcome, ApiError> {
     let is_native_format = upload
         .peek(MAGIC.len())
         .await
         .is_ok_and(|start| start == MAGIC.as_bytes());
-    let restored = match open_archive(&backups.auth, &headers, &passphrase, &mut upload).await {
-        Ok(Some(reader)) => Box::pin(backups.restore_one_app(&user, reader, &name, destination)).await,
-        Ok(None) if is_native_format => Err(not_in_backup(&name, &[])),
-        Ok(None) => Err(BadBackup::NotABackup.into()),
+    let outcome = match open_archive(&backups.auth, headers, passphrase, &mut upload).await {
+        Ok(Some(reader)) => Box::pin(backups.restore_archive(request, reader)).await,
+        Ok(None) => match request.named_apps().next() {
+            Some(app) if is_native_format => Err(not_in_backup(app, &[])),
+            Some(_) => Err(BadBackup::NotABackup.into()),
+            None => return restore_without_apps(backups, request, headers, passphrase, upload).await,
+        },
         Err(error) => Err(error),
     };
     upload.discard().await;
-    Ok(Json(restored?))
+    outcome
+}
+
+async fn restore_without_apps(
+    backups: &Backups,
+    request: &Request,
+    headers: &HeaderMap,
+    passphrase: &str,
+    upload: Upload,
+) -> Result<Outcome, ApiError> {
+    let length = headers.get(header::CONTENT_LENGTH);
+    let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+    let file = backups.receive_backup(length, upload.into_body()).await?;
+    let head = Head::read(&mut BufReader::new(&file))?;
+    let key = key(&backups.auth, headers, passphrase, head.salt()?, None).await?;
+    let plan = match backups.plan(request, Backup::read(file, key).await?, &[])? {
+        Ok(plan) => plan,
+        Err(choices) => return Ok(Err(choices)),
+    };
+    let restoration = plan.restoration;
+    let restored = backups.restore(&request.user, plan).await?;
+    backups.finish(&request.user, restoration).await?;
+    Ok(Ok(restored))
 }
 
 /// Opens the upload if it is a backup that includes apps. Otherwise returns `None` without consuming any of the upload.

@@ -22,7 +22,7 @@ use super::{
     apps::{RECORDS, Selection},
     archive::Parts,
     file::{ARCHIVE_MARK, PassphraseKey, Sealer},
-    stick,
+    origin, stick,
     wheels::Files,
 };
 use crate::{
@@ -123,7 +123,7 @@ impl Backups {
         self.bramble.flush_drafts().await;
         self.bramble.flush_progress().await;
         let state = self.bramble.state();
-        let items = backup::items(&state);
+        let mut items = backup::items(&state);
         let (name, at, has_apps) = (self.name(), self.bramble.clock.wall(), !apps.is_empty());
         let (sealer, head) = match key {
             Key::Age(key) => age::Sealer::begin(key).map(|(sealer, head)| (AnySealer::Age(sealer), head))?,
@@ -139,11 +139,17 @@ impl Backups {
                 (AnySealer::Native(sealer), head)
             }
         };
+        let https_only = items.extract_if(.., |item| {
+            matches!(item, Item::Setting(SavedSetting::HttpsOnly(_)))
+        });
+        let https_only = https_only.count() > 0;
         let about = Record::About(About {
             bramble: state.name().to_owned(),
             at,
             revision: state.revision(),
             images: backup::images(&state),
+            origin: origin(&state),
+            https_only,
         });
         let files = Files::of(&items).hashes();
         let items = items.into_iter().map(|item| self.record(&state, item, has_apps));

@@ -6,8 +6,9 @@
 //!            queued calls with their requests                 restore: read whole, then `BackupAction::Restore`
 //! ```
 //!
-//! [`mod@file`] defines the format, [`make`] creates a backup, [`restore`] and [`restore_apps`] restore one, [`one_app`]
-//! restores a single app, and [`stick`] serves nodes that have a USB stick.
+//! [`mod@file`] defines the format, [`make`] creates a backup, [`plan`] decides what to restore, [`restore`] and
+//! [`restore_apps`] restore it, [`one_app`] adapts an app that is selected by name, and [`stick`] serves nodes that have
+//! a USB stick.
 //! If the bramble has apps, the lines and the [`apps`] form a tar [`archive`], which is encrypted with [`age`].
 
 mod age;
@@ -19,6 +20,7 @@ pub(crate) mod fuzz;
 mod http;
 mod make;
 mod one_app;
+mod plan;
 mod restore;
 mod restore_apps;
 mod results;
@@ -143,6 +145,17 @@ struct About {
     /// The images that the backup refers to but does not contain.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     images: BTreeSet<String>,
+    /// The [`origin`] of the backup. Backups before 0.11 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<String>,
+    /// Whether the bramble refused plain HTTP. Earlier releases would reject a record for this setting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    https_only: bool,
+}
+
+/// Returns a value that tells this bramble apart from others with the same name.
+fn origin(state: &cluster::State) -> Option<String> {
+    transport::https::fingerprint(&state.authority()?.certificate)
 }
 
 impl Versioned for Record {

@@ -1,4 +1,4 @@
-//! Restores a single app from a backup. If it is given a new name, it can run alongside the original app.
+//! Adapts an app that is selected by name. If it is given a new name, it can run alongside the original app.
 
 use api::{Message, encoding::versioned::decode, message, v1};
 use cluster::{
@@ -10,9 +10,10 @@ use serde::Deserialize;
 
 use super::{
     About, Backups, Record,
-    apps::{RECORDS, read_app, read_manifest},
+    apps::{Manifest, RECORDS},
     archive::Reader,
     file::BadBackup,
+    plan::Request,
     restore_apps::Failure,
 };
 use crate::{apps::SavedApp, http::ApiError};
@@ -21,7 +22,7 @@ use crate::{apps::SavedApp, http::ApiError};
 const MAX_ABOUT_BYTES: usize = 1 << 20;
 
 /// The query of `/api/v1/restore/apps/{name}`.
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 pub(super) struct Destination {
     /// The name to give the restored app. It defaults to its name in the backup.
     #[serde(rename = "as")]
@@ -30,9 +31,16 @@ pub(super) struct Destination {
     node: Option<String>,
     /// The id of the USB disk for the app's volumes.
     disk: Option<String>,
-    /// Leaves the restored app stopped.
+    /// Leaves the restored app stopped. An app with a new name is always stopped.
     #[serde(default)]
     stopped: bool,
+}
+
+impl Destination {
+    /// Returns the name that the app `source` gets.
+    pub(super) fn name<'a>(&'a self, source: &'a str) -> &'a str {
+        self.name.as_deref().unwrap_or(source)
+    }
 }
 
 /// Returns the error for a backup that does not contain the app `name`. `apps` lists the apps that it does contain.
@@ -52,7 +60,8 @@ pub(super) fn not_in_backup(name: &str, apps: &[String]) -> ApiError {
     })
 }
 
-async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
+/// Reads only the first of an archive's records.
+pub(super) async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
     reader.start(RECORDS).await?;
     let mut line = Vec::new();
     while line.last() != Some(&b'\n') && line.len() < MAX_ABOUT_BYTES {
@@ -74,26 +83,18 @@ async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
 /// each adjustment.
 fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
     name.clone_into(&mut app.name);
-    let mut warnings = Vec::new();
+    app.stopped = true;
+    let mut warnings = vec![message!(
+        "backup.copy-stopped",
+        "App {name} is stopped, because it has the original's accounts, passwords and devices. Change any that it must not use, then start it.",
+        name
+    )];
     // Do not give the original app's namespaces access to the renamed app, because that would restart every function in
     // them.
     if !std::mem::take(&mut app.namespaces).is_empty() {
         warnings.push(message!(
             "backup.copy-not-linked",
             "Functions cannot connect to app {name} until you allow their namespace, and must then use its new name.",
-            name
-        ));
-    }
-    let has_devices = app
-        .definition
-        .model
-        .services
-        .values()
-        .any(|service| !service.devices.is_empty());
-    if has_devices && !std::mem::replace(&mut app.stopped, true) {
-        warnings.push(message!(
-            "backup.copy-has-devices",
-            "App {name} is stopped, because the original may be using the same devices.",
             name
         ));
     }
@@ -124,54 +125,46 @@ impl Backups {
         Ok(())
     }
 
-    /// Restores the app `source`, and nothing else.
-    pub(super) async fn restore_one_app(
+    /// Checks that the archive has each app that `request` names, and that the name of an app selected alone is free.
+    pub(super) fn check_named_apps(&self, request: &Request, manifest: &Manifest) -> Result<(), ApiError> {
+        for source in request.named_apps() {
+            if manifest.skipped.iter().any(|app| app == source) {
+                return Err(BadBackup::Abandoned.into());
+            }
+            if manifest.apps.iter().all(|app| app != source) {
+                return Err(not_in_backup(source, &manifest.apps));
+            }
+        }
+        request
+            .only_app()
+            .map_or(Ok(()), |source| self.check_free(request.destination.name(source)))
+    }
+
+    /// Like [`Self::restore_app`], but follows the request's destination, and replaces ports that are taken.
+    pub(super) async fn restore_named_app(
         &self,
-        user: &str,
-        mut reader: Reader<'_>,
+        Request {
+            user, destination, ..
+        }: &Request,
+        reader: &mut Reader<'_>,
         source: &str,
-        destination: Destination,
-    ) -> Result<v1::Restored, ApiError> {
-        let Destination {
-            name,
-            node,
-            disk,
-            stopped,
-        } = destination;
-        let name = name.as_deref().unwrap_or(source);
-        let manifest = read_manifest(&mut reader).await?;
-        if manifest.skipped.iter().any(|app| app == source) {
-            return Err(BadBackup::Abandoned.into());
-        }
-        if manifest.apps.iter().all(|app| app != source) {
-            return Err(not_in_backup(source, &manifest.apps));
-        }
-        self.check_free(name)?;
-        let about = read_about(&mut reader).await?;
-        let mut app = read_app(&mut reader, source).await?;
-        app.stopped |= stopped;
+        mut app: SavedApp,
+        restored: &mut v1::Restored,
+    ) -> Result<(), Failure> {
+        let name = destination.name(source);
+        app.stopped |= destination.stopped;
         let mut warnings = if name == source {
             Vec::new()
         } else {
             rename(&mut app, name)
         };
         let released = release_taken_ports(&self.bramble.state(), name, &mut app.definition.model);
-
-        let mut restored = v1::Restored {
-            bramble: about.bramble,
-            made: about.at.to_rfc3339(),
-            added: vec![message!("backup.app", "app {name}", name)],
-            ..v1::Restored::default()
+        let place = v1::AppPlace {
+            node: destination.node.clone(),
+            disk: destination.disk.clone(),
         };
-        let place = v1::AppPlace { node, disk };
-        match self
-            .restore_app(user, &mut reader, source, app, &place, &mut restored)
-            .await
-        {
-            Ok(()) => {}
-            Err(Failure::File(error)) => return Err(error.into()),
-            Err(Failure::App(error)) => return Err(error),
-        }
+        self.restore_app(user, reader, source, app, &place, restored)
+            .await?;
         warnings.extend(released.iter().filter_map(|(service, index, taken)| {
             let state = self.bramble.state();
             let port = state.apps().get(name)?.outline.services.get(service)?.ports.get(*index)?.published;
@@ -198,6 +191,6 @@ impl Backups {
             .bramble
             .change(user, BackupAction::note(event, None, false))
             .await;
-        Ok(restored)
+        Ok(())
     }
 }

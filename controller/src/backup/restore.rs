@@ -1,5 +1,4 @@
-//! Restores a backup. It reads the whole file first, asks for confirmation if the bramble is in use, and then adds what is
-//! missing.
+//! Reads a whole backup, and adds the items that its [plan](super::plan) selects.
 
 use std::{
     collections::BTreeSet,
@@ -17,10 +16,11 @@ use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
     Action, BackupAction, Command, State,
-    backup::{self, Changes, DisplacedPupils, Item},
+    backup::{self, DisplacedPupils, Item, Restoration},
     problems::Receiver,
     queue::QueuedCall,
     settings::{SavedSetting, sticks::StickBackups},
+    state::versions::Release,
 };
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
@@ -33,13 +33,13 @@ use super::{
     apps::RECORDS,
     archive::Reader,
     file::{BadBackup, Content, Head, PassphraseKey, Sealer},
+    plan::Plan,
     stick,
     wheels::Files,
 };
 use crate::{
     http::ApiError,
     leader::VaultError,
-    lessons::names::is_same,
     problems::URL_PURPOSE,
     settings::https::{GIVEN_PURPOSE, seal_chain},
     storage::seal_index,
@@ -67,9 +67,6 @@ const BUFFERED_CHUNKS: usize = 4;
 
 /// The number of queued calls that are stored concurrently. Each can be up to a megabyte.
 const CONCURRENT_CALLS: usize = 16;
-
-/// The maximum number of existing items that the confirmation prompt names as staying unchanged.
-const MAX_LISTED_ITEMS: usize = 12;
 
 /// An iterator over a backup's records, each with its length in bytes.
 pub(super) struct Records<R>(pub(super) BufReader<Content<R>>);
@@ -105,11 +102,32 @@ pub(super) fn records<'a>(
 }
 
 /// A validated backup in memory. The bulky parts, namely queued calls' requests and Python wheels, stay in the file.
-struct Backup {
-    about: About,
-    records: Vec<(usize, Record)>,
+pub(super) struct Backup {
+    pub(super) about: About,
+    pub(super) records: Vec<Record>,
     calls: Vec<QueuedCall>,
-    has_wheels: bool,
+    file: Option<(Arc<File>, PassphraseKey)>,
+}
+
+impl Backup {
+    pub(super) fn without_records(about: About) -> Self {
+        Self {
+            about,
+            records: Vec::new(),
+            calls: Vec::new(),
+            file: None,
+        }
+    }
+
+    pub(super) async fn read(file: File, key: PassphraseKey) -> Result<Self, BadBackup> {
+        let read = spawn_blocking(move || {
+            let backup = read_backup(&file, &key)?;
+            let file = Some((Arc::new(file), key));
+            Ok(Self { file, ..backup })
+        });
+        read.await
+            .unwrap_or_else(|error| Err(BadBackup::Io(io::Error::other(error))))
+    }
 }
 
 fn read_backup(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
@@ -119,32 +137,19 @@ fn read_backup(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
         Some((_, Record::About(about))) if about.revision.0 < 1 << 53 => about,
         _ => return Err(BadBackup::Damaged),
     };
-    let mut backup = Backup {
-        about,
-        records: Vec::new(),
-        calls: Vec::new(),
-        has_wheels: false,
-    };
+    let mut backup = Backup::without_records(about);
     for record in all {
         match record? {
             (_, Record::Call { call, .. }) => backup.calls.push(call),
-            (_, Record::WheelPiece(_)) => backup.has_wheels = true,
-            record => backup.records.push(record),
+            (_, Record::WheelPiece(_)) => {}
+            (_, record) => backup.records.push(record),
         }
     }
     Ok(backup)
 }
 
-fn displaced_pupils(state: &State, records: &[(usize, Record)]) -> DisplacedPupils {
-    let items = records.iter().filter_map(|(_, record)| match record {
-        Record::Item(item) => Some(item),
-        _ => None,
-    });
-    DisplacedPupils::plan(state, &Vec::from_iter(items), is_same)
-}
-
 /// Splits the items into batches of one Raft command each, preserving their order.
-fn batches(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
+fn batches(items: impl IntoIterator<Item = (usize, Item)>) -> Vec<Vec<Item>> {
     let (mut parts, mut remaining) = (Vec::<Vec<Item>>::new(), 0);
     for (length, item) in items {
         match parts.last_mut().filter(|_| length <= remaining) {
@@ -167,41 +172,6 @@ fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&Q
     let identity = |call: &QueuedCall| (call.function.clone(), call.id.clone(), call.failed.clone());
     let queued: BTreeSet<_> = state.queue().calls().map(|(_, call, _)| identity(call)).collect();
     move |call| functions.contains(&call.function) && !queued.contains(&identity(call))
-}
-
-/// Returns the confirmation prompt for a bramble that is in use.
-fn confirmation_prompt(changes: &Changes) -> Message {
-    let added = Message::join(", ", changes.added.iter().cloned());
-    let added_text = if changes.replaced_apps.is_empty() {
-        message!(
-            "backup.confirm",
-            "This bramble is in use. Restoring will add {added}. Nothing will be changed or removed.",
-            added
-        )
-    } else {
-        message!(
-            "backup.confirm-replacing",
-            "This bramble is in use. Restoring will add {added}. It will replace these apps, whose Pi was removed: {apps}. Nothing else will be changed or removed.",
-            added,
-            apps = changes.replaced_apps.join(", ")
-        )
-    };
-    let kept = Message::join(", ", changes.kept.iter().take(MAX_LISTED_ITEMS).cloned());
-    let kept_text = match changes.kept.len().saturating_sub(MAX_LISTED_ITEMS) {
-        _ if changes.kept.is_empty() => return added_text,
-        0 => message!(
-            "backup.confirm-kept",
-            "Existing items with the same name will be kept: {kept}.",
-            kept
-        ),
-        more => message!(
-            "backup.confirm-kept-more",
-            "Existing items with the same name will be kept: {kept} and {more} more.",
-            kept,
-            more
-        ),
-    };
-    Message::join(" ", [added_text, kept_text])
 }
 
 /// Checks that `free` bytes are enough to restore a backup of `length` bytes, or of [`ASSUMED_BYTES`] if the length is
@@ -316,34 +286,19 @@ impl Backups {
         Ok(stored?)
     }
 
-    /// Restores the backup in `file` on behalf of `user`. A bramble that is in use is changed only if `confirmed` is
-    /// set. `apps` describes the apps that the caller will restore afterwards.
-    pub(super) async fn restore(
-        &self,
-        user: &str,
-        file: File,
-        key: PassphraseKey,
-        confirmed: bool,
-        apps: Changes,
-    ) -> Result<v1::Restored, ApiError> {
-        let read = spawn_blocking(move || read_backup(&file, &key).map(|backup| (backup, file, key)));
-        let read = read
-            .await
-            .unwrap_or_else(|error| Err(BadBackup::Io(io::Error::other(error))));
-        let (backup, file, key) = read?;
+    /// Adds the items of `plan` and their queued calls on behalf of `user`.
+    pub(super) async fn restore(&self, user: &str, plan: Plan) -> Result<v1::Restored, ApiError> {
+        let Plan {
+            backup,
+            items,
+            warnings,
+            restoration,
+            ..
+        } = plan;
         let state = self.bramble.state();
-        let displaced = displaced_pupils(&state, &backup.records);
-        let mut items = Vec::new();
-        for (length, record) in backup.records {
-            items.extend(self.item(&state, &displaced, record)?.map(|item| (length, item)));
-        }
-        let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
-        // No confirmation is needed if only queued calls are missing, because they are left over from an interrupted
-        // restore that was already confirmed.
-        let is_fresh = backup::is_fresh(&state) && self.apps.saved()?.is_empty();
-        let needs_confirmation = changes.added.len() + apps.added.len() > 0 && !is_fresh;
+        let mut changes = backup::changes(&state, items.iter());
         let revision = backup.about.revision;
-        let functions = backup::with_calls(&state, revision, items.iter().map(|(_, item)| item));
+        let functions = backup::with_calls(&state, revision, items.iter());
         let adds_functions = !functions.is_empty();
         let is_missing = missing_calls(&state, functions);
         let calls = backup.calls.into_iter().filter(&is_missing).count();
@@ -354,19 +309,17 @@ impl Backups {
                 count = calls
             ));
         }
-        // Leave apps out of the activity list's event, because they have not been restored yet.
-        let added_without_apps = changes.added.clone();
-        changes.added.extend(apps.added);
-        changes.kept.extend(apps.kept);
-        changes.replaced_apps = apps.replaced_apps;
-        if needs_confirmation && !confirmed {
-            return Err(ApiError::with_status(
-                StatusCode::PRECONDITION_REQUIRED,
-                confirmation_prompt(&changes),
-            ));
-        }
-        let files = Files::of(items.iter().map(|(_, item)| item));
-        let actions = batches(items).into_iter();
+        let files = Files::of(&items);
+        let images = backup.about.images.into_iter();
+        let images = images
+            .filter(|image| items.iter().any(|item| item.runs(image)))
+            .collect();
+        // Existing items stay out of the log, because they have their old passwords.
+        let missing = items
+            .into_iter()
+            .filter(|item| !backup::already_exists(&state, item));
+        let sized = missing.map(|item| (serde_json::to_vec(&item).map_or(0, |json| json.len()), item));
+        let actions = batches(sized).into_iter();
         let actions: Vec<_> = actions
             .map(|items| Action::Backup(BackupAction::Restore { revision, items }))
             .collect();
@@ -379,17 +332,19 @@ impl Backups {
             trial.apply(command).into_result()?;
         }
         drop(trial);
-        let file = Arc::new(file);
-        if backup.has_wheels {
-            self.store_wheels(Arc::clone(&file), key.clone()).await?;
+        if let Some(restoration) = restoration {
+            self.track(user, restoration).await?;
+        }
+        if let Some((file, key)) = backup.file.clone().filter(|_| !files.hashes().is_empty()) {
+            self.store_wheels(file, key, files.hashes()).await?;
         }
         let missing_files = self.unreadable(files).await.warning();
         for action in actions {
             self.bramble.change(user, action).await?;
         }
         let created = backup.about.at.to_rfc3339();
-        if !added_without_apps.is_empty() {
-            let (bramble, added) = (&backup.about.bramble, Message::join(", ", added_without_apps));
+        if !changes.added.is_empty() {
+            let (bramble, added) = (&backup.about.bramble, Message::join(", ", changes.added.clone()));
             let text = message!(
                 "backup.restored",
                 "A backup of {bramble} from {time} was restored: {added}.",
@@ -400,7 +355,7 @@ impl Backups {
             let note = BackupAction::note(text, None, false);
             self.bramble.change(user, note).await?;
         }
-        if calls > 0 {
+        if let Some((file, key)) = backup.file.filter(|_| calls > 0) {
             self.requeue_calls(file, key, is_missing).await?;
         }
         if adds_functions {
@@ -416,9 +371,8 @@ impl Backups {
             made: created,
             added: changes.added,
             kept: changes.kept,
-            images: backup.about.images.into_iter().collect(),
-            warnings: displaced
-                .notices()
+            images,
+            warnings: warnings
                 .into_iter()
                 .chain(missing_files)
                 .map(Into::into)
@@ -427,18 +381,38 @@ impl Backups {
         })
     }
 
-    /// Converts a record to a state item, or returns `None` if it is not part of the state or not needed.
-    fn item(
+    /// Records the progress of the restore into a new bramble. Until every controller can read it, an interrupted restore
+    /// is resumed by selecting what is missing.
+    async fn track(&self, user: &str, restoration: Restoration) -> Result<(), ApiError> {
+        let is_known = self.bramble.state().restoration() == Some(restoration);
+        if !is_known && self.bramble.all_controllers_have(Release::V0_11) {
+            self.bramble
+                .change(user, BackupAction::TrackRestoration { restoration })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Ends the `restoration` of a [`Plan`], once its apps have been restored too.
+    pub(super) async fn finish(&self, user: &str, restoration: Option<Restoration>) -> Result<(), ApiError> {
+        if restoration.is_some() {
+            self.track(user, Restoration::Over).await?;
+        }
+        Ok(())
+    }
+
+    /// Converts a record to a state item, or returns `None` if it is not part of the state. A secret keeps its name, but
+    /// is encrypted for the name under which it is restored.
+    pub(super) fn item(
         &self,
         state: &State,
         displaced: &DisplacedPupils,
         record: Record,
     ) -> Result<Option<Item>, VaultError> {
         Ok(Some(match record {
-            Record::Item(item) => return Ok(displaced.relocate(item)),
+            Record::Item(item) => item,
             Record::Secret { name, value } => {
-                let name = displaced.secret(&name);
-                let value = self.vault.seal(state, &name, &value.0)?;
+                let value = self.vault.seal(state, &displaced.secret(&name), &value.0)?;
                 Item::Secret { name, value }
             }
             Record::Sticks { salt, key } => Item::Setting(SavedSetting::Sticks(StickBackups {

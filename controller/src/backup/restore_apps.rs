@@ -1,16 +1,13 @@
 //! Restores apps and their volumes while the backup is uploaded.
 
+use std::mem::take;
+
 use api::{Message, Timestamp, apps::losses::Losses, message, v1};
 use axum::body::Body;
 use bytes::Bytes;
 use cluster::{
     AppAction, BackupAction,
-    apps::{
-        AppChange,
-        backup::{is_lost, replacement_warnings},
-        losses,
-    },
-    backup::Changes,
+    apps::{AppChange, backup::replacement_warnings, losses},
     state::versions::Release,
 };
 use tokio::sync::mpsc;
@@ -21,6 +18,9 @@ use super::{
     archive::Reader,
     file::BadBackup,
     make::{BUFFERED_CHUNKS, chunk_stream},
+    one_app::read_about,
+    plan::{Outcome, Request},
+    restore::Backup,
 };
 use crate::{apps::SavedApp, http::ApiError, problems::record_app_backup};
 
@@ -36,55 +36,71 @@ impl From<BadBackup> for Failure {
     }
 }
 
+impl From<Failure> for ApiError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::File(error) => error.into(),
+            Failure::App(error) => error,
+        }
+    }
+}
+
 fn app_count_message(apps: usize) -> Option<Message> {
     (apps > 0).then(|| message!("backup.count-apps", ["1 app", "{count} apps"], count = apps))
 }
 
 impl Backups {
-    /// Restores an archive's state records, and then each of its apps that this bramble lacks or has lost.
+    /// Restores the selected records of an archive, and then each selected app that this bramble lacks or has lost.
     pub(super) async fn restore_archive(
         &self,
-        user: &str,
+        request: &Request,
         mut reader: Reader<'_>,
-        confirmed: bool,
-    ) -> Result<v1::Restored, ApiError> {
+    ) -> Result<Outcome, ApiError> {
         let manifest = read_manifest(&mut reader).await?;
-        let (file, key) = self.receive_records(&mut reader).await?;
-        let (wanted, kept): (Vec<_>, Vec<_>) = manifest
-            .apps
-            .into_iter()
-            .partition(|app| self.apps.should_restore(app));
-        let stranded: Vec<_> = kept
-            .iter()
-            .filter_map(|name| self.apps.stranded_advice(name))
-            .collect();
-        let mut replaced_apps = wanted.clone();
-        replaced_apps.retain(|name| {
-            let state = self.bramble.state();
-            state.apps().get(name).is_some_and(|app| is_lost(&state, app))
-        });
-        let kept = kept.iter().map(|name| message!("backup.app", "app {name}", name));
-        let apps = Changes {
-            added: app_count_message(wanted.len()).into_iter().collect(),
-            kept: kept.collect(),
-            replaced_apps,
+        self.check_named_apps(request, &manifest)?;
+        let backup = if request.only_app().is_some() {
+            Backup::without_records(read_about(&mut reader).await?)
+        } else {
+            let (file, key) = self.receive_records(&mut reader).await?;
+            Backup::read(file, key).await?
         };
-        let mut restored = self.restore(user, file, key, confirmed, apps).await?;
-        restored
-            .warnings
-            .extend(stranded.into_iter().map(|advice| advice.sentence().into()));
-        restored.skipped_apps = manifest.skipped;
-        restored.skipped_apps.retain(|app| self.apps.should_restore(app));
+        let mut plan = match self.plan(request, backup, &manifest.apps)? {
+            Ok(plan) => plan,
+            Err(choices) => return Ok(Err(choices)),
+        };
+        let (wanted, kept) = (take(&mut plan.wanted_apps), take(&mut plan.kept_apps));
+        let restoration = plan.restoration;
+        let mut restored = self.restore(&request.user, plan).await?;
+        for name in kept {
+            let advice = self.apps.stranded_advice(&name);
+            restored
+                .warnings
+                .extend(advice.map(|advice| advice.sentence().into()));
+            restored.kept.push(message!("backup.app", "app {name}", name));
+        }
+        if request.is_everything() {
+            restored.skipped_apps = manifest.skipped;
+            restored.skipped_apps.retain(|app| self.apps.should_restore(app));
+        }
         let (mut problems, mut done) = (Vec::new(), 0);
         for name in &wanted {
             let outcome = match read_app(&mut reader, name).await {
-                Ok(app) => {
+                Ok(app) if request.is_everything() => {
                     let place = v1::AppPlace::default();
-                    self.restore_app(user, &mut reader, name, app, &place, &mut restored)
+                    self.restore_app(&request.user, &mut reader, name, app, &place, &mut restored)
                         .await
+                }
+                Ok(app) => {
+                    Box::pin(self.restore_named_app(request, &mut reader, name, app, &mut restored)).await
                 }
                 Err(error) => Err(error.into()),
             };
+            if request.only_app().is_some() {
+                outcome?;
+                let name = request.destination.name(name);
+                restored.added.push(message!("backup.app", "app {name}", name));
+                return Ok(Ok(restored));
+            }
             match outcome {
                 Ok(()) => done += 1,
                 Err(Failure::App(error)) => problems.push(problem(name, error)),
@@ -107,13 +123,9 @@ impl Backups {
             )));
         }
         reader.finish().await?;
-        if done < wanted.len() {
-            // The last entry of `added` counts the apps that were expected. Replace it with the number that were
-            // actually restored.
-            restored.added.pop();
-            restored.added.extend(app_count_message(done));
-        }
-        Ok(restored)
+        restored.added.extend(app_count_message(done));
+        self.finish(&request.user, restoration).await?;
+        Ok(Ok(restored))
     }
 
     /// Handles an app's backup exclusions if some controller does not support them. Fails if this backup omits any of

@@ -107,8 +107,14 @@ impl Backups {
         }
     }
 
-    /// Extracts the Python wheels and data files from the validated backup `file`, and stores each under its hash.
-    pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
+    /// Extracts the Python wheels and data files with the `wanted` hashes from the validated backup `file`, and stores
+    /// them.
+    pub(super) async fn store_wheels(
+        &self,
+        file: Arc<File>,
+        key: PassphraseKey,
+        mut wanted: BTreeSet<String>,
+    ) -> Result<(), ApiError> {
         let (sender, mut receiver) = mpsc::channel(2);
         spawn_blocking(move || {
             for (_, record) in records(&file, &key).into_iter().flatten().map_while(Result::ok) {
@@ -119,7 +125,9 @@ impl Backups {
                 }
             }
         });
-        while let Some(mut chunk) = receiver.recv().await {
+        while !wanted.is_empty()
+            && let Some(mut chunk) = receiver.recv().await
+        {
             let mut incoming = self.storage.begin_file().await?;
             while !chunk.bytes().is_empty() {
                 incoming.add(chunk.bytes()).await?;
@@ -128,7 +136,9 @@ impl Backups {
                 };
                 chunk = next;
             }
-            self.storage.store_file(incoming).await?;
+            if wanted.remove(&incoming.sha256()) {
+                self.storage.store_file(incoming).await?;
+            }
         }
         Ok(())
     }

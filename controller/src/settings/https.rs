@@ -169,12 +169,37 @@ async fn show(State(bramble): State<Bramble>, State(vault): State<Vault>, header
     let https = state.https();
     Json(Https {
         only: https.only,
+        only_pending: https.only_pending,
         fingerprint: authority.and_then(|authority| fingerprint(&authority.chain)),
         certificate: https.given.as_ref().and_then(|given| describe(&given.chain)),
         port: headers
             .get(HTTPS_PORT)
             .and_then(|port| port.to_str().ok()?.parse().ok()),
     })
+}
+
+/// Whether the request with these headers used HTTPS. The node that received it has validated them.
+fn is_https(headers: &HeaderMap) -> bool {
+    headers
+        .get("x-forwarded-proto")
+        .is_some_and(|kind| kind == "https")
+}
+
+/// Turns on the HTTPS-only mode of a restored backup, if this request from `user` proves that an admin can still connect
+/// afterwards.
+pub(crate) async fn enforce_pending(bramble: &Bramble, user: &str, headers: &HeaderMap) {
+    let is_due = is_https(headers) && {
+        let state = bramble.state();
+        state.https().only_pending
+            && state
+                .users()
+                .get(user)
+                .is_some_and(|user| user.role.may(ChangeNodes))
+    };
+    if is_due && bramble.is_leader_with_quorum() {
+        let change = HttpsChange::Only(true);
+        Box::pin(bramble.propose_and_log(Action::Settings(SettingsAction::ChangeHttps { change }))).await;
+    }
 }
 
 /// Turns HTTPS-only mode on or off. The request to turn it on must itself use HTTPS, to prove that the user can still
@@ -186,12 +211,7 @@ async fn change(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let HttpsOnly { only } = read_json(&body)?;
-    // The node that received the request has validated this header.
-    if only
-        && headers
-            .get("x-forwarded-proto")
-            .is_none_or(|kind| kind != "https")
-    {
+    if only && !is_https(&headers) {
         let reason = message!(
             "settings.https-only-needs-https",
             "HTTPS-only mode can only be turned on over HTTPS, so that you are not locked out; use the https:// \

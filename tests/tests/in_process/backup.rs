@@ -16,6 +16,8 @@ use tests::{
 
 use super::{env, running};
 
+mod selecting;
+
 pub(super) const PASSPHRASE: &str = "green otter paper violet";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/hello/source";
 
@@ -34,12 +36,26 @@ pub(super) fn back_up(nodes: &mut Nodes) -> Bytes {
 
 /// Restores `file`, and returns the response's status and body.
 pub(super) fn restore(nodes: &mut Nodes, file: Bytes, passphrase: &str, confirmed: bool) -> (u16, Value) {
+    upload(
+        nodes,
+        &format!("/api/v1/restore?confirmed={confirmed}"),
+        file,
+        passphrase,
+    )
+}
+
+/// Restores one part of `file`, such as `pupil:Emil`, to a bramble that is in use.
+pub(super) fn restore_part(nodes: &mut Nodes, file: Bytes, part: &str) -> (u16, Value) {
+    let path = format!("/api/v1/restore/selection?confirmed=true&select={part}");
+    upload(nodes, &path, file, PASSPHRASE)
+}
+
+fn upload(nodes: &mut Nodes, path: &str, file: Bytes, passphrase: &str) -> (u16, Value) {
     let admin = nodes
         .visitor(0)
         .signed_in("admin", PASSWORD)
         .with("x-bramble-passphrase", &passphrase.replace(' ', "%20"));
-    let path = format!("/api/v1/restore?confirmed={confirmed}");
-    let sent = nodes.send_bytes(&admin, "POST", &path, file);
+    let sent = nodes.send_bytes(&admin, "POST", path, file);
     let response = nodes.wait_for_response(sent).expect("the bramble responds");
     (response.status.as_u16(), response.json())
 }
@@ -69,7 +85,12 @@ fn populate(nodes: &mut Nodes) -> String {
     nodes.change(0, "PUT", "/api/v1/sleep", &json!({"after_seconds": 7200}));
     let zoe = json!({"name": "zoe", "password": "purple rain", "role": "viewer"});
     nodes.change(0, "POST", "/api/v1/users", &zoe);
-    let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({"title": "Class 7b"}));
+    let lesson = nodes.request(
+        0,
+        "POST",
+        "/api/v1/lessons",
+        &json!({"title": "Class 7b", "private": false}),
+    );
     let lesson = lesson.json()["code"].as_str().unwrap().to_owned();
     nodes.change(0, "POST", "/api/v1/join", &json!({"code": lesson, "name": "Ada"}));
 
@@ -166,28 +187,9 @@ fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
     assert_rejected(&mut nodes, "a letter".into(), PASSPHRASE, "not a Bramble backup");
     assert!(nodes.list(0, "/api/v1/functions").is_empty());
 
-    // Restoring to a bramble that is already in use needs confirmation.
-    let mut other = env(1);
-    other["service"] = json!("other");
-    nodes.change(0, "POST", "/system/functions", &other);
-    let (status, prompt) = restore(&mut nodes, file.clone(), PASSPHRASE, false);
-    let message = prompt["error"].as_str().unwrap();
-    assert!(
-        status == 428 && message.contains("will add 1 function. Nothing will be changed or removed"),
-        "{prompt}"
-    );
-    // The prompt has a second sentence, which lists the items that are kept. Only the first sentence is checked here.
-    let first = &prompt["error_i18n"]["args"]["items"][0];
-    assert_eq!(first["id"], "backup.confirm");
-    assert!(first["args"]["added"]["id"].is_string(), "{prompt}");
-    assert_eq!(nodes.list(0, "/api/v1/functions").len(), 1);
-    let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
-    assert_eq!(
-        (status, &restored["added"]),
-        (200, &json!(["1 function"])),
-        "{restored}"
-    );
-    assert_eq!(nodes.list(0, "/api/v1/functions").len(), 2);
+    // The bramble that made the backup is in use, although it is empty now.
+    assert_eq!(restore(&mut nodes, file, PASSPHRASE, true).0, 409);
+    assert!(nodes.list(0, "/api/v1/functions").is_empty());
 }
 
 /// Simulates plugging a USB stick into `machine`. The stick's files are in the `stick` folder.

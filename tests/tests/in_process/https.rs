@@ -301,7 +301,8 @@ fn custom_certificate_is_served_without_leaking_its_key() {
         .visitor(0)
         .signed_in("admin", PASSWORD)
         .with("x-bramble-passphrase", passphrase);
-    let sent = nodes.send_bytes(&restorer, "POST", "/api/v1/restore?confirmed=true", backup.body);
+    let selection = "/api/v1/restore/selection?confirmed=true&select=setting:certificate";
+    let sent = nodes.send_bytes(&restorer, "POST", selection, backup.body);
     assert_eq!(
         nodes.wait_for_response(sent).unwrap().json()["added"],
         json!(["1 setting"])

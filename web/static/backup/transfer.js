@@ -1,6 +1,6 @@
 // Downloads and restores backup files.
 
-import { Refusal, json, send } from "../api.js";
+import { Refusal, accepted, json, request, send } from "../api.js";
 import { h, notify, say } from "../dom.js";
 import { LANGUAGE, t } from "../texts.js";
 
@@ -33,11 +33,11 @@ async function lateWarnings(path) {
 
 /**
  * Starts downloading a backup. Shows a description of anything that it omits, and adds to that when it has ended.
- * @param {object} request
+ * @param {object} options
  * @param {HTMLElement} omissions
  */
-export async function downloadBackup(request, omissions) {
-  const response = await send("POST", "/api/v1/backup/downloads", request, "application/json", { "x-bramble-result": "true" });
+export async function downloadBackup(options, omissions) {
+  const response = await send("POST", "/api/v1/backup/downloads", options, "application/json", { "x-bramble-result": "true" });
   const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [], warnings = [], result } = await json(response);
   // The browser streams the file to disk, because volumes can be larger than its memory.
   h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
@@ -51,17 +51,25 @@ export async function downloadBackup(request, omissions) {
   if (result) lateWarnings(result).then(show);
 }
 
+/** @typedef {{ select: string, text: string }} Choice */
+
 /**
- * Uploads a backup to one of the restore routes, and returns a description of the result.
+ * Uploads a backup to one of the restore routes. Returns a description of the result, or the choices if the bramble is in
+ * use and nothing was selected.
  * @param {string} path
  * @param {{ file: HTMLInputElement, passphrase: HTMLInputElement }} fields
+ * @returns {Promise<{ summary?: string, choices?: Choice[] }>}
  */
 export async function restoreBackup(path, { file, passphrase }) {
   const headers = { "x-bramble-passphrase": encodeURIComponent(passphrase.value) };
-  const response = await send("POST", path, file.files?.[0], "application/json", headers);
-  const { bramble, made, added, kept, images, skipped_apps: skipped = [], warnings = [] } = await json(response);
+  const response = await request(path, { method: "POST", headers: { accept: "application/json", ...headers }, body: file.files?.[0] }).catch(() => {
+    throw new Refusal(0, t("frame.no_answer"));
+  });
+  const { choices } = response.status === 409 ? await json(response.clone()).catch(() => ({})) : { choices: undefined };
+  if (choices) return { choices };
+  const { bramble, made, added, kept, images, skipped_apps: skipped = [], warnings = [] } = await json(await accepted(response));
   const isComplete = !skipped.length && !warnings.length;
-  return [
+  const summary = [
     added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : isComplete && t("backup.nothing_new"),
     t("backup.made", { time: new Date(made).toLocaleString(LANGUAGE) }),
     kept.length && t("backup.kept", { things: kept.join(", ") }),
@@ -69,4 +77,5 @@ export async function restoreBackup(path, { file, passphrase }) {
     skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
     ...warnings.map((/** @type {{ text: string }} */ { text }) => text),
   ].filter(Boolean).join(" ");
+  return { summary };
 }

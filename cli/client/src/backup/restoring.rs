@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::v1::{PASSPHRASE_HEADER, Restored};
+use api::{
+    backup::{RestoreChoice, RestoreChoices},
+    v1::{self, PASSPHRASE_HEADER, Restored},
+};
 use clap::Args;
 use futures_util::TryStreamExt as _;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -22,27 +25,69 @@ use crate::{
     prompt::confirm,
 };
 
+/// The length of the longest option that widens the first column of the list of choices.
+const MAX_OPTION_WIDTH: usize = 44;
+
 /// Arguments of `restore`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   bramble restore class-4b-2026-11-21.bramble
+  bramble restore class-4b-2026-11-21.bramble --pupil Emil
   bramble restore class-4b-2026-11-21.bramble --app wiki --as wiki-old
 
-Restoring only adds missing items. Existing items with the same name, including passwords, are left
+A new bramble receives the whole backup. One that is in use receives only what you select, with
+whatever that needs, and restored users need new passwords. Run the command without a selection to
+list what is missing. You can repeat and combine the options that select. Existing items are left
 unchanged.")]
 pub(crate) struct RestoreArgs {
     /// Backup file to restore
     file: PathBuf,
 
-    /// Do not ask for confirmation before restoring to a bramble that is in use
+    /// Do not ask for confirmation before restoring the selection to a bramble that is in use
     #[arg(short, long)]
     yes: bool,
 
-    /// Restore only this app
-    #[arg(long)]
-    app: Option<String>,
+    /// Restore this pupil, with their work
+    #[arg(long, value_name = "NAME")]
+    pupil: Vec<String>,
 
-    /// Give the app another name, so that it can run beside the original
+    /// Restore this class, with its pupils and tasks
+    #[arg(long, value_name = "TITLE")]
+    class: Vec<String>,
+
+    /// Restore this function, with its code, data, secrets and packages
+    #[arg(long, value_name = "NAME[.NAMESPACE]")]
+    function: Vec<String>,
+
+    /// Restore this app, with its volumes
+    #[arg(long, value_name = "NAME")]
+    app: Vec<String>,
+
+    /// Restore this user
+    #[arg(long, value_name = "NAME")]
+    user: Vec<String>,
+
+    /// Restore this secret
+    #[arg(long, value_name = "[NAMESPACE/]NAME")]
+    secret: Vec<String>,
+
+    /// Restore this namespace, with its functions and secrets
+    #[arg(long, value_name = "NAME")]
+    namespace: Vec<String>,
+
+    /// Restore this setting, such as time-zone, or `all` of them
+    #[arg(long, value_name = "NAME")]
+    setting: Vec<String>,
+
+    /// Restore this uploaded Python wheel
+    #[arg(long, value_name = "FILE")]
+    wheel: Vec<String>,
+
+    /// Restore everything that is missing, including users and pupils who were removed
+    #[arg(long)]
+    all: bool,
+
+    /// Give the app another name, so that it can run beside the original. It is restored stopped
     #[arg(long = "as", value_name = "NAME", requires = "app")]
     new_name: Option<String>,
 
@@ -66,22 +111,54 @@ pub(crate) struct RestoreArgs {
 }
 
 impl RestoreArgs {
+    /// Returns the selected parts as the API names them.
+    fn selection(&self) -> Vec<String> {
+        let kinds = [
+            ("pupil", &self.pupil),
+            ("class", &self.class),
+            ("function", &self.function),
+            ("app", &self.app),
+            ("user", &self.user),
+            ("secret", &self.secret),
+            ("namespace", &self.namespace),
+            ("setting", &self.setting),
+            ("wheel", &self.wheel),
+        ];
+        let named = kinds
+            .into_iter()
+            .flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind}:{name}")));
+        named.chain(self.all.then(|| "all".to_owned())).collect()
+    }
+
     /// Returns the URL path and query string for the restore request.
     fn path(&self, confirmed: bool) -> String {
-        let Some(app) = &self.app else {
-            return format!("/api/v1/restore?confirmed={confirmed}");
-        };
         let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-        let mut path = format!("/api/v1/restore/apps/{}?stopped={}", encoded(app), self.stopped);
-        for (key, value) in [("as", &self.new_name), ("node", &self.node), ("disk", &self.disk)] {
-            path.extend(value.as_deref().map(|value| format!("&{key}={}", encoded(value))));
+        match (&self.selection()[..], &self.app[..]) {
+            ([], _) => format!("/api/v1/restore?confirmed={confirmed}"),
+            ([_], [app]) => {
+                let mut path = format!("/api/v1/restore/apps/{}?stopped={}", encoded(app), self.stopped);
+                for (key, value) in [("as", &self.new_name), ("node", &self.node), ("disk", &self.disk)] {
+                    path.extend(value.as_deref().map(|value| format!("&{key}={}", encoded(value))));
+                }
+                path
+            }
+            (selection, _) => {
+                let mut path = format!("/api/v1/restore/selection?confirmed={confirmed}");
+                path.extend(selection.iter().map(|name| format!("&select={}", encoded(name))));
+                path
+            }
         }
-        path
     }
 }
 
 /// Restores a backup. Items that already exist on the bramble are left unchanged.
 pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure> {
+    let is_placed = args.stopped || args.new_name.is_some() || args.node.is_some() || args.disk.is_some();
+    if is_placed && args.selection().len() > 1 {
+        return Err(Failure::failed(
+            "--as, --node, --disk and --stopped apply to one app: restore that app on its own",
+        ));
+    }
     fs::metadata(&args.file).map_err(|error| unreadable(&args.file, &error))?;
     let api = args.target.connect(None).await?;
     let passphrase = args.passphrase.read(false, &api, out)?;
@@ -134,12 +211,44 @@ pub(crate) async fn upload(
             confirmed = true;
             continue;
         }
+        if response.status() == StatusCode::CONFLICT {
+            let body = response.into_body().collect().await;
+            let body = body
+                .map_err(|error| Failure::failed(error.to_string()))?
+                .to_bytes();
+            return Err(Failure::failed(explain_conflict(&body)));
+        }
         let restored = serde_json::from_slice(&api.content(response).await?)
             .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
         return restore_summary(&restored)
             .into_iter()
             .try_for_each(|line| out.line(line));
     }
+}
+
+/// Returns the error in a response with status 409. If it asks for a selection, lists the option for each choice.
+fn explain_conflict(body: &[u8]) -> String {
+    let Ok(RestoreChoices { choices, .. }) = serde_json::from_slice(body) else {
+        let error = serde_json::from_slice::<v1::Error>(body);
+        return error.map_or_else(
+            |_| String::from_utf8_lossy(body).into_owned(),
+            |error| error.error.to_string(),
+        );
+    };
+    let option = |choice: &RestoreChoice| format!("--{}", choice.select.replacen(':', " ", 1));
+    let lengths = choices.iter().map(|choice| option(choice).len());
+    let width = lengths
+        .filter(|length| *length <= MAX_OPTION_WIDTH)
+        .max()
+        .unwrap_or_default();
+    let mut text = "nothing was restored, because this bramble is in use. Run the command again with the options for what \
+                    you want back:".to_owned();
+    text.extend(
+        choices
+            .iter()
+            .map(|choice| format!("\n  {:width$}  {}", option(choice), choice.text)),
+    );
+    text
 }
 
 fn restore_summary(restored: &Restored) -> Vec<String> {
@@ -155,7 +264,7 @@ fn restore_summary(restored: &Restored) -> Vec<String> {
     let mut lines = vec![if added.is_empty() && !is_complete {
         format!("Nothing was restored from {bramble} ({made}).")
     } else if added.is_empty() {
-        format!("Nothing to restore: everything in the backup of {bramble} ({made}) already exists.")
+        format!("Nothing to restore: everything that you asked for from {bramble} ({made}) already exists.")
     } else {
         format!("Restored from {bramble} ({made}): {}.", added.join(", "))
     }];

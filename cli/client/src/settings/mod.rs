@@ -224,6 +224,11 @@ async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
         (Some(port), true) => format!("Only HTTPS is served, on port {port}."),
         (Some(port), false) => format!("HTTPS is served on port {port}, in addition to HTTP."),
     })?;
+    if https.only_pending {
+        out.line(
+            "The restored backup requires HTTPS. HTTP stops as soon as an admin uses an https:// address.",
+        )?;
+    }
     if let Some(fingerprint) = https.fingerprint {
         out.line(format!(
             "The bramble's certificate authority has the SHA-256 fingerprint {fingerprint}."

@@ -6,7 +6,7 @@ use api::{Message, NodeId, Revision, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backup::{Exclusions, Item},
+    backup::{Exclusions, Item, Restoration},
     roles::{Permission, Requirement},
     state::{
         State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
@@ -25,6 +25,11 @@ pub enum BackupAction {
         revision: Revision,
         /// Some of the backup's items.
         items: Vec<Item>,
+    },
+    /// Record that the restore into a new bramble has started or finished.
+    TrackRestoration {
+        /// The restore's progress.
+        restoration: Restoration,
     },
     /// Add an event about a backup or a USB stick to the activity list.
     NoteBackup {
@@ -92,6 +97,10 @@ impl FeatureAction for BackupAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
             Self::Restore { revision, items } => change.restore(revision, items),
+            Self::TrackRestoration { restoration } => {
+                change.state.restoration = Some(restoration);
+                Ok(())
+            }
             Self::NoteBackup {
                 text,
                 node,
@@ -124,6 +133,7 @@ impl FeatureAction for BackupAction {
             Self::NoteBackup { .. } => Release::V0_6,
             Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => Release::V0_8,
             Self::RecordAppBackup { .. } => Release::V0_9,
+            Self::TrackRestoration { .. } => Release::V0_11,
         }
     }
 
@@ -134,7 +144,8 @@ impl FeatureAction for BackupAction {
     fn follows_revision(&self) -> Option<Revision> {
         match self {
             Self::Restore { revision, .. } => Some(*revision),
-            Self::NoteBackup { .. }
+            Self::TrackRestoration { .. }
+            | Self::NoteBackup { .. }
             | Self::ExcludeVolume { .. }
             | Self::RestoreExclusions { .. }
             | Self::RecordAppBackup { .. } => None,
@@ -146,6 +157,7 @@ impl fmt::Display for BackupAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Restore { items, .. } => write!(f, "restore {} items from a backup", items.len()),
+            Self::TrackRestoration { .. } => f.write_str("record the progress of a restore"),
             Self::NoteBackup { .. } => f.write_str("record a backup event"),
             Self::ExcludeVolume { app, volume, .. } => {
                 write!(f, "set whether backups exclude {app}/{volume}")

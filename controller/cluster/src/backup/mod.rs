@@ -2,14 +2,18 @@
 //!
 //! A backup holds user data: functions, secrets, users, lessons, wheels and settings. It omits nodes, replicas,
 //! certificate authorities, sessions and tokens. Restoring only adds what is missing, so it loses nothing and can be repeated.
+//! A bramble that is in use receives only the owner's [`selection`].
 //!
 //! The controller handles the file format, secret values and queued calls.
 
 mod action;
 pub(crate) mod apply;
 mod exclusions;
+mod in_use;
 mod item;
 mod pupils;
+mod restoration;
+pub mod selection;
 #[cfg(test)]
 mod tests;
 
@@ -21,8 +25,10 @@ pub use action::BackupAction;
 pub use exclusions::Exclusions;
 pub use item::{Item, SavedFunction};
 pub use pupils::DisplacedPupils;
+pub use restoration::{Restoration, is_fresh};
 
 use crate::{
+    access::namespaces::Namespace,
     lessons::Pupil,
     settings::SavedSetting,
     state::{State, versions::Release},
@@ -73,6 +79,38 @@ impl Item {
             Self::Setting(_) | Self::PackageIndex(_) => 5,
             Self::Wheel { .. } => 6,
             Self::Lock { .. } => 7,
+        }
+    }
+
+    fn function(&self) -> Option<&SavedFunction> {
+        match self {
+            Self::Function(saved) | Self::FunctionWithData(saved) | Self::ProtectedFunction(saved) => {
+                Some(saved)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the item is a function with this image.
+    pub fn runs(&self, image: &str) -> bool {
+        self.function().is_some_and(|saved| saved.spec.image == image)
+    }
+
+    fn namespace(&self) -> Option<(&String, &Namespace)> {
+        match self {
+            Self::Namespace { name, namespace }
+            | Self::PupilNamespace { name, namespace }
+            | Self::ReviewedNamespace { name, namespace }
+            | Self::ProtectedNamespace { name, namespace } => Some((name, namespace)),
+            _ => None,
+        }
+    }
+
+    /// Returns the namespace of a function or secret.
+    fn contained_in(&self) -> Option<&str> {
+        match self {
+            Self::Secret { name, .. } => Some(name.namespace()),
+            _ => self.function().map(|saved| saved.spec.name.namespace()),
         }
     }
 }
@@ -206,21 +244,11 @@ pub fn with_calls<'a>(
     revision: Revision,
     items: impl Iterator<Item = &'a Item>,
 ) -> BTreeSet<FunctionName> {
-    let functions = items.filter_map(|item| match item {
-        Item::Function(function) | Item::FunctionWithData(function) | Item::ProtectedFunction(function) => {
-            Some(&function.spec.name)
-        }
-        _ => None,
-    });
+    let functions = items.filter_map(Item::function).map(|saved| &saved.spec.name);
     let restoring = &state.queue().restoring;
     let is_due =
         |name: &&FunctionName| state.function(name).is_none() || restoring.get(*name) == Some(&revision);
     functions.filter(is_due).cloned().collect()
-}
-
-/// Whether the bramble is empty apart from the user who restores a backup.
-pub fn is_fresh(state: &State) -> bool {
-    matches!(&items(state)[..], [] | [Item::User { .. }])
 }
 
 /// A description of the effects of restoring a backup.
@@ -230,8 +258,6 @@ pub struct Changes {
     pub added: Vec<Message>,
     /// The items that already exist and stay unchanged: `user admin`.
     pub kept: Vec<Message>,
-    /// The names of the added apps that replace an app whose node was removed.
-    pub replaced_apps: Vec<String>,
 }
 
 /// Describes the effects of restoring `items` to `state`.
@@ -248,6 +274,5 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
     Changes {
         added: added.collect(),
         kept: existing.iter().map(ToMessage::message).collect(),
-        replaced_apps: Vec::new(),
     }
 }

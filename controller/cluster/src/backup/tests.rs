@@ -41,7 +41,7 @@ fn change(text: &str) -> Action {
 }
 
 /// Creates an admin with this password hash.
-fn admin(hash: &str) -> Action {
+pub(super) fn admin(hash: &str) -> Action {
     Action::Access(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: hash.to_owned(),
@@ -49,7 +49,7 @@ fn admin(hash: &str) -> Action {
     })
 }
 
-fn full() -> World {
+pub(super) fn full() -> World {
     let lesson = Lesson {
         title: "Class 4b".to_owned(),
         began: Timestamp::default(),
@@ -256,4 +256,26 @@ fn recording_a_backup_event_does_not_change_the_backup_items() {
     let last = noted.state.sticks().unwrap().last.as_ref();
     assert_eq!(last.unwrap().node, noted.state.node_name(node));
     assert_eq!(items(&noted.state), before);
+}
+
+#[test]
+fn a_restore_can_be_resumed_only_until_something_is_removed() {
+    let full = full().state;
+    let restoration = Restoration::Unfinished {
+        revision: full.revision(),
+        at: Timestamp::default(),
+    };
+    let started = bramble().does(BackupAction::TrackRestoration { restoration });
+    assert!(is_fresh(&started.state));
+    let interrupted = started.does(restore(&full)).deployed("env");
+    assert_eq!(interrupted.state.restoration(), Some(restoration));
+    let removed = interrupted.does(FunctionAction::RemoveFunction { name: name("dice") });
+    assert_eq!(removed.state.restoration(), Some(Restoration::Over));
+
+    let restoration = Restoration::Over;
+    assert!(!is_fresh(
+        &bramble()
+            .does(BackupAction::TrackRestoration { restoration })
+            .state
+    ));
 }

@@ -345,8 +345,8 @@ impl Change<'_> {
                     ),
                 })
             }
-            HttpsChange::Only(only) if https.only != only => {
-                https.only = only;
+            HttpsChange::Only(only) if https.only != only || https.only_pending => {
+                (https.only, https.only_pending) = (only, false);
                 Some(if only {
                     message!(
                         "settings.https-only-enabled",

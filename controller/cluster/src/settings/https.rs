@@ -20,6 +20,9 @@ pub struct Https {
     /// Whether plain HTTP is refused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub only: bool,
+    /// Whether a restored backup refused plain HTTP, and no admin has connected over HTTPS since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub only_pending: bool,
 }
 
 impl Https {

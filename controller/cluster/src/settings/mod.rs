@@ -65,6 +65,7 @@ impl Settings {
         Release::newest([
             Release::V0_7.when(!is_default(&self.job_limits)),
             Release::V0_8.when(self.local_name.is_some() || !is_default(&self.run_limits)),
+            Release::V0_11.when(self.https.only_pending),
         ])
     }
 }

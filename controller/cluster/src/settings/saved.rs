@@ -1,8 +1,7 @@
 //! The settings that a backup includes, and how they are restored.
 //!
 //! A backup omits the projector's link and the certificate authority, which belong to the original bramble. It omits
-//! the `.local` name, because the original bramble may still use that name. It also omits *HTTPS only*, which could
-//! lock out the user who restores the backup.
+//! the `.local` name, because the original bramble may still use that name.
 
 use std::{fmt, mem::discriminant};
 
@@ -50,6 +49,8 @@ pub enum SavedSetting {
     Heartbeat(Sealed),
     /// The problems that are always muted.
     MutedProblems(Vec<Mute>),
+    /// *HTTPS only*. It is restored as pending, because it could lock out the user who restores the backup.
+    HttpsOnly(bool),
 }
 
 impl SavedSetting {
@@ -65,6 +66,7 @@ impl SavedSetting {
                 .map(|sticks| Self::Sticks(StickBackups { last: None, ..sticks })),
             settings.portal_name.map(Self::PortalName),
             settings.time_zone.map(Self::TimeZone),
+            (settings.https.only || settings.https.only_pending).then_some(Self::HttpsOnly(true)),
             settings.https.given.map(Self::Certificate),
             (!super::is_default(&settings.job_limits)).then_some(Self::JobLimits(settings.job_limits)),
             (!super::is_default(&settings.run_limits)).then_some(Self::RunLimits(settings.run_limits)),
@@ -78,6 +80,25 @@ impl SavedSetting {
     /// Whether `state` already has a value for this setting.
     pub(crate) fn is_set_in(&self, state: &State) -> bool {
         Self::all(state).any(|set| discriminant(&set) == discriminant(self))
+    }
+
+    /// Returns the name by which a user selects this setting.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::Gateway(_) => "gateway",
+            Self::Lights(_) => "lights",
+            Self::Sleep(_) => "sleep",
+            Self::Sticks(_) => "usb-backups",
+            Self::PortalName(_) => "portal-name",
+            Self::TimeZone(_) => "time-zone",
+            Self::Certificate(_) => "certificate",
+            Self::JobLimits(_) => "job-limits",
+            Self::RunLimits(_) => "run-limits",
+            Self::Receiver(_) => "notifications",
+            Self::Heartbeat(_) => "heartbeat",
+            Self::MutedProblems(_) => "muted-problems",
+            Self::HttpsOnly(_) => "https-only",
+        }
     }
 
     /// Returns the first release that can restore this setting.
@@ -94,6 +115,7 @@ impl SavedSetting {
             Self::RunLimits(_) | Self::Receiver(_) | Self::Heartbeat(_) | Self::MutedProblems(_) => {
                 Release::V0_8
             }
+            Self::HttpsOnly(_) => Release::V0_11,
         }
     }
 
@@ -112,6 +134,11 @@ impl SavedSetting {
             Self::Receiver(receiver) => change.set_receiver(Some(receiver)),
             Self::Heartbeat(url) => change.set_heartbeat(Some(url)),
             Self::MutedProblems(mutes) => mutes.into_iter().for_each(|mute| change.mute_problem(mute)),
+            Self::HttpsOnly(only) => {
+                let https = &mut change.state.settings.https;
+                (https.only_pending, https.revision) = (only, change.revision);
+                change.routes_changed();
+            }
         }
     }
 }
@@ -131,6 +158,7 @@ impl ToMessage for SavedSetting {
             Self::Receiver(_) => message!("problems.item-receiver", "the address for notifications"),
             Self::Heartbeat(_) => message!("problems.item-heartbeat", "the heartbeat address"),
             Self::MutedProblems(_) => message!("problems.item-muted", "the muted problems"),
+            Self::HttpsOnly(_) => message!("backup.item-https-only", "the HTTPS only setting"),
         }
     }
 }

@@ -32,6 +32,7 @@ impl State {
         );
         let tokens = affects_callers.then(|| self.gateway_tokens());
         let grantees = affects_callers.then(|| self.grantees());
+        let restored = self.count_while_restoring();
         let mut change = Change {
             state: self,
             at: command.at,
@@ -48,6 +49,7 @@ impl State {
                 if tokens.is_some_and(|before| before != change.state.gateway_tokens()) {
                     change.routes_changed();
                 }
+                self.end_restoration_after_removal(restored);
                 self.revision = Revision(revision);
                 self.modified_by_user |= matches!(command.actor, Actor::User(_));
                 Outcome::Applied(self.revision)

@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{namespaces::Namespace, sessions::Session, tokens::Token, users::User},
     apps::Apps,
+    backup::Restoration,
     functions::{
         Function,
         secrets::{Keyring, Secret, SecretName},
@@ -119,6 +120,9 @@ pub struct State {
     pub(crate) problems: Arc<Problems>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) replacements: Vec<Replacement>,
+    /// A 0.10 controller drops this field, after which the owner has to select what an interrupted restore has left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restoration: Option<Restoration>,
     #[serde(flatten)]
     pub(crate) settings: Settings,
     pub(crate) activity: VecDeque<Arc<Event>>,

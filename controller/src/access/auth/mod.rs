@@ -140,7 +140,9 @@ impl AuthError {
 impl Authenticator for Auth {
     async fn authenticate(&self, method: &Method, headers: &HeaderMap) -> Result<SignedIn, ApiError> {
         let signed_in = self.identify(method, headers).await;
-        signed_in.map_err(|error| error.for_request(headers))
+        let signed_in = signed_in.map_err(|error| error.for_request(headers))?;
+        crate::settings::https::enforce_pending(&self.bramble, &signed_in.user, headers).await;
+        Ok(signed_in)
     }
 
     fn role(&self, user: &str) -> Option<Role> {

@@ -1,4 +1,4 @@
-use api::{encoding::versioned::encode, nodes::light::LightSettings};
+use api::encoding::versioned::encode;
 use serde_json::Value;
 
 use super::*;
@@ -96,7 +96,7 @@ fn restored_items_are_batched_by_size_in_their_original_order() {
         1,
     ];
     let items = (0..).zip(sizes).map(|(number, length)| (length, item(number)));
-    let batches = batches(items.collect());
+    let batches = batches(items);
     assert_eq!(
         batches,
         [
@@ -106,26 +106,4 @@ fn restored_items_are_batched_by_size_in_their_original_order() {
             vec![item(4)]
         ]
     );
-}
-
-#[test]
-fn confirmation_prompt_lists_added_and_unchanged_items() {
-    let state = State::default();
-    let lights = Item::Setting(SavedSetting::Lights(LightSettings::default()));
-    let mut changes = backup::changes(
-        &state,
-        [&Item::Setting(SavedSetting::Sleep(9)), &lights].into_iter(),
-    );
-    assert_eq!(
-        confirmation_prompt(&changes),
-        "This bramble is in use. Restoring will add 2 settings. Nothing will be changed or removed."
-    );
-    changes.kept = (0..14)
-        .map(|number| format!("the user {number}").into())
-        .collect();
-    let prompt = confirmation_prompt(&changes);
-    assert!(prompt.ends_with("the user 11 and 2 more."), "{prompt}");
-    changes.replaced_apps = vec!["wiki".to_owned()];
-    let prompt = confirmation_prompt(&changes);
-    assert!(prompt.contains("whose Pi was removed: wiki."), "{prompt}");
 }

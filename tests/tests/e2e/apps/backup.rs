@@ -55,7 +55,7 @@ pub(super) fn request_backup(bramble: &Bramble, path: &str, skip: bool) -> TestR
 
 pub(super) fn restore(bramble: &Bramble, file: impl Into<Bytes>) -> TestResponse {
     let client = client(bramble, 0).with("x-bramble-passphrase", &PASSPHRASE.replace(' ', "%20"));
-    client.post("/api/v1/restore?confirmed=true", file)
+    client.post("/api/v1/restore/selection?confirmed=true&select=all", file)
 }
 
 /// Restores a backup, and waits until its app runs.
@@ -322,7 +322,7 @@ mod long {
         };
         run(&["backup", "large.bramble"]);
         remove_app(&bramble);
-        run(&["restore", "large.bramble", "--yes"]);
+        run(&["restore", "large.bramble", "--app", "notes"]);
         bramble.wait_for_status("notes", "running");
         assert_eq!(bramble.exec("notes", DESCRIBE), before);
     }
@@ -394,7 +394,7 @@ mod long {
             folder,
             "tar --format=pax --sort=name -c manifest.json records.* apps | age --passphrase --output theirs.bramble",
         );
-        operator.succeeds("restore theirs.bramble --passphrase-file passphrase --yes");
+        operator.succeeds("restore theirs.bramble --passphrase-file passphrase --all --yes");
         bramble.wait_for_status("notes", "running");
         assert_eq!(bramble.exec("notes", DESCRIBE), before);
 

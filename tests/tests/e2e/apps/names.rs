@@ -264,7 +264,7 @@ fn web_app_is_reachable_by_name_through_another_node() {
     assert!(backup.status.is_success(), "{}", backup.text());
     bramble.change("DELETE", "/api/v1/apps/shop?volumes=true", &Value::Null);
     let client = client.with("x-bramble-passphrase", "otter-paper-violet-engine");
-    let restored = client.post("/api/v1/restore?confirmed=true", backup.body);
+    let restored = client.post("/api/v1/restore/selection?confirmed=true&select=all", backup.body);
     assert!(restored.status.is_success(), "{}", restored.text());
     assert_eq!(bramble.app("shop")["web"]["port"], 30001);
     visit("shop", &["http://shop-home.local:8080"]);

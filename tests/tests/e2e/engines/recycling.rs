@@ -232,7 +232,10 @@ mod long {
             );
         }
         let admin = lab.demo.client().with("x-bramble-passphrase", passphrase);
-        let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
+        let restored = admin.post(
+            "/api/v1/restore/selection?confirmed=true&select=namespace:lab",
+            backup.body,
+        );
         assert_eq!(restored.status, 200, "{}", restored.text());
         call_all(["a", "edited", "c"], 17);
     }

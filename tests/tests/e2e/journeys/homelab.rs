@@ -139,7 +139,12 @@ fn restore_after_a_mistake(target: &Target) {
     });
 
     let admin = target.admin().with("x-bramble-passphrase", PASSPHRASE);
-    let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
+    let selection =
+        "select=app:mosquitto&select=function:garden&select=function:diary&select=secret:broker-password";
+    let restored = admin.post(
+        &format!("/api/v1/restore/selection?confirmed=true&{selection}"),
+        backup.body,
+    );
     assert_eq!(restored.status, 200, "{}", restored.text());
 }
 

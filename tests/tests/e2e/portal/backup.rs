@@ -32,6 +32,10 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
     browser.type_into("#restore [name=file]", file.to_str().unwrap());
     browser.fill("#restore [name=passphrase]", "green otter paper violet");
     browser.click("#restore button");
+    browser.wait_for_text(".restore-choices", "function env.openfaas-fn");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    browser.click(".restore-choices [value='function:env.openfaas-fn']");
+    browser.click(".restore-choices button");
     browser.wait_for_text("#restored", "1 function");
     visit.demo.wait_for_ready("env", 1);
 
@@ -41,5 +45,5 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
     browser.wait_for_text("#sticks", "Enabled");
     browser.click("#no-sticks");
     browser.wait_for_text("#sticks", "Disabled");
-    visit.assert_no_errors("backups", &["400 (Bad Request)"]);
+    visit.assert_no_errors("backups", &["400 (Bad Request)", "409 (Conflict)"]);
 }

@@ -157,7 +157,6 @@ mod long {
             choose(&visit.browser, section);
             check(&visit);
         };
-        // The backup step runs first, because a restore would ask for confirmation after another step had changed a setting.
         step(
             "backup",
             backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,

@@ -15,7 +15,7 @@ use tests::{
 
 use super::pupil_client;
 use crate::{
-    backup::{PASSPHRASE, back_up, restore},
+    backup::{PASSPHRASE, back_up, restore, restore_part},
     running,
 };
 
@@ -442,7 +442,7 @@ fn old_work_of_a_pupil_who_rejoined_is_restored_for_merging() {
     assert_accepted(&mut nodes, &emil, "POST", "/system/functions", &dice);
 
     for is_repeated in [false, true] {
-        let (status, restored) = restore(&mut nodes, file.clone(), PASSPHRASE, true);
+        let (status, restored) = restore_part(&mut nodes, file.clone(), "class:7b");
         assert_eq!(
             (status, restored["added"] == json!([])),
             (200, is_repeated),
@@ -469,7 +469,7 @@ fn old_work_of_a_pupil_who_rejoined_is_restored_for_merging() {
         "/pupils/emil/merge",
         &json!({"from": "emil-backup"}),
     );
-    assert_eq!(restore(&mut nodes, file, PASSPHRASE, true).1["added"], json!([]));
+    assert_eq!(restore_part(&mut nodes, file, "class:7b").1["added"], json!([]));
     for (path, text) in [
         ("functions/emil/dice/source", "'new'"),
         ("functions/emil/dice-2/source", "'old'"),

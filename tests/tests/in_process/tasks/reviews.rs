@@ -6,7 +6,7 @@ use tests::{demo::Client, in_process::Nodes};
 use super::{CHECKS, NONE, create_class, hand_out, join, node_id, unzip, write_task};
 use crate::{
     assert_status,
-    backup::{PASSPHRASE, back_up, restore},
+    backup::{back_up, restore_part},
     running,
 };
 
@@ -110,7 +110,7 @@ fn a_review_is_kept_backed_up_and_exported_with_the_work() {
     nodes.change(0, "DELETE", &format!("{class}/pupils/ada"), NONE);
     let results = nodes.request(0, "GET", &format!("{class}/progress"), NONE);
     assert!(!results.text().contains(COMMENT));
-    assert_eq!(restore(&mut nodes, backup, PASSPHRASE, true).0, 200);
+    assert_eq!(restore_part(&mut nodes, backup, "pupil:ada").0, 200);
     assert_eq!(nodes.request(0, "GET", PROGRESS, NONE).json(), accepted());
     node::traces::forget_secrets(node_id(&mut nodes));
 }

@@ -126,3 +126,16 @@ fn backups_match_their_golden_files() {
         matches_golden(&format!("command-{kind}"), &Command::by_user("ada", AT, action));
     }
 }
+
+#[test]
+fn the_progress_of_a_restore_matches_its_golden_files() {
+    let restoration = cluster::backup::Restoration::Unfinished {
+        revision: Revision(42),
+        at: AT,
+    };
+    let command = Command::by_user("ada", AT, BackupAction::TrackRestoration { restoration });
+    matches_golden("command-restore-progress", &command);
+    let mut state = State::default();
+    state.apply(command).into_result().unwrap();
+    matches_golden("state-restore-progress", &state);
+}

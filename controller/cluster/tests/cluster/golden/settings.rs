@@ -69,9 +69,12 @@ fn restore(state: &State) -> Action {
 #[test]
 fn settings_match_their_golden_files() {
     let state = with_all();
+    // Backups before 0.11 left out HTTPS only.
+    let saved = actions().into_iter().filter(|(kind, _)| *kind != "https-only");
+    let saved = state_after(saved.map(|(_, action)| action));
     for (kind, action) in actions()
         .into_iter()
-        .chain([("restore-settings", restore(&state))])
+        .chain([("restore-settings", restore(&saved))])
     {
         matches_golden(&format!("command-{kind}"), &Command::by_user("ada", AT, action));
     }
@@ -92,6 +95,23 @@ fn backup_restores_only_portable_settings() {
     assert_eq!(state.time_zone(), Some("Europe/Berlin"));
     assert_eq!(state.https().given, Some(chain("dHdv")));
     assert_eq!((state.show_code(), state.https().only), (None, false));
+}
+
+#[test]
+fn https_only_is_restored_as_pending_until_it_is_turned_on_or_off() {
+    let action = restore(&state_after([https(HttpsChange::Only(true))]));
+    let state = state_after([action.clone()]);
+    matches_golden(
+        "command-restore-https-only",
+        &Command::by_user("ada", AT, action.clone()),
+    );
+    matches_golden("state-https-only-pending", &state);
+    assert_eq!((state.https().only_pending, state.version()), (true, 10));
+    assert_eq!(restore(&state), action, "the next backup keeps it");
+    for only in [true, false] {
+        let state = state_after([action.clone(), https(HttpsChange::Only(only))]);
+        assert_eq!((state.https().only, state.https().only_pending), (only, false));
+    }
 }
 
 #[test]

@@ -87,6 +87,9 @@ fn restore_beside_the_original(bramble: &Bramble, operator: &Operator, file: &st
     }
     let output = operator.succeeds(&line("--app wiki --as copy"));
     assert!(output.contains("port 30000 instead of 3000/tcp"), "{output}");
+    assert!(output.contains("App copy is stopped"), "{output}");
+    bramble.wait_for_status("copy", "stopped");
+    operator.succeeds("app start copy");
     bramble.wait_for_status("copy", "running");
     assert_eq!(bramble.exec("copy", DESCRIBE).trim(), "old .film 999");
     assert_eq!(bramble.exec("wiki", DESCRIBE).trim(), "new .film 999");
@@ -107,7 +110,9 @@ fn restore_beside_the_original(bramble: &Bramble, operator: &Operator, file: &st
 
 fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) {
     operator.succeeds("app remove wiki --volumes");
-    let output = operator.succeeds(&format!("restore {file} --passphrase-file passphrase --yes"));
+    let output = operator.succeeds(&format!(
+        "restore {file} --passphrase-file passphrase --all --yes"
+    ));
     assert!(
         output.contains("2 apps") && output.contains("restored empty: media."),
         "{output}"

@@ -176,7 +176,7 @@ fn app_keeps_its_exact_image_when_edited_or_restored() {
         bramble.change("PUT", "/api/v1/apps/site", &request);
         version()
     };
-    let restore = || operator.succeeds("restore site.bramble --yes --passphrase-file passphrase");
+    let restore = || operator.succeeds("restore site.bramble --app site --passphrase-file passphrase");
 
     let old = release("1");
     assert_eq!(deploy(true), "1");

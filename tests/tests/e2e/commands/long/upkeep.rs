@@ -60,7 +60,12 @@ fn last_surviving_pi_can_be_recovered_and_restored_from_a_backup() {
             .filter(|response| response.status == 200)
     });
 
-    let restored = operator.succeeds("restore all.bramble --passphrase-file words --yes");
+    let listed = operator.run("restore all.bramble --passphrase-file words --yes");
+    assert!(
+        listed.code == 1 && listed.err.contains("--function env.openfaas-fn"),
+        "{listed:?}"
+    );
+    let restored = operator.succeeds("restore all.bramble --passphrase-file words --function env --yes");
     assert!(restored.contains("1 function"), "{restored}");
     demo.wait_for_ready("env", 1);
 }

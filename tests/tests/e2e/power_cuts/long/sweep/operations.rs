@@ -270,7 +270,11 @@ fn restore(sweep: &mut Sweep) {
     assert_eq!(backup.status, 200, "{}", backup.text());
     sweep.remove_app(APP);
     sweep.insist(
-        &Request("POST", "/api/v1/restore?confirmed=true".to_owned(), backup.body),
+        &Request(
+            "POST",
+            "/api/v1/restore/selection?confirmed=true&select=all".to_owned(),
+            backup.body,
+        ),
         3000,
     );
 }

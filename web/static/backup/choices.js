@@ -1,0 +1,54 @@
+// Restores a backup from a form, and lets the owner of a bramble that is in use choose what comes back.
+
+import { Refusal } from "../api.js";
+import { h } from "../dom.js";
+import { t } from "../texts.js";
+import { restoreBackup } from "./transfer.js";
+
+/**
+ * Creates the list of choices for a form with these fields. It stays hidden until the bramble asks for a selection.
+ * @param {{ file: HTMLInputElement, passphrase: HTMLInputElement }} fields
+ */
+export function restoreChoices(fields) {
+  const element = h("fieldset", { class: "restore-choices", hidden: true });
+
+  function clear() {
+    element.hidden = true;
+    element.replaceChildren();
+  }
+
+  /** @param {import("./transfer.js").Choice[]} choices */
+  function show(choices) {
+    element.replaceChildren(
+      h("legend", null, t("backup.choose")),
+      ...choices.map(({ select, text }) =>
+        h("label", { class: "check" }, h("input", { type: "checkbox", value: select }), text),
+      ),
+      h("p", null, h("button", { class: "primary" }, t("backup.restore_chosen"))),
+    );
+    element.hidden = false;
+    element.querySelector("input")?.focus();
+  }
+
+  /** Each choice names all that it brings back, so ticking it is the confirmation. */
+  function selectionPath() {
+    const ticked = [...element.querySelectorAll("input")].filter((box) => box.checked);
+    if (!ticked.length) throw new Refusal(0, t("backup.choose_first"));
+    return `/api/v1/restore/selection?confirmed=true&${new URLSearchParams(ticked.map((box) => ["select", box.value]))}`;
+  }
+
+  /**
+   * Uploads the backup to `path`, or restores the ticked choices. Returns a description of the result, or an empty
+   * string if the owner has to choose first.
+   * @param {string} path
+   */
+  async function restore(path) {
+    const { summary = "", choices } = await restoreBackup(element.hidden ? path : selectionPath(), fields);
+    if (choices) show(choices);
+    else clear();
+    return summary;
+  }
+
+  fields.file.addEventListener("change", clear);
+  return { element, restore, clear };
+}
