@@ -165,7 +165,8 @@ export function board({ node }) {
       showReplicas();
       const away = isAway(now) && AWAY[now.power];
       const down = isStill() ? t("pi.unplugged") : t("pi.replicas_move");
-      say(none, away || (here.length > 0 ? "" : { down, joining: t("pi.admitted") }[now.phase] ?? t("pi.no_replicas")));
+      const empty = now.replicas > 0 ? t("pi.others_replicas") : t("pi.no_replicas");
+      say(none, away || (here.length > 0 ? "" : { down, joining: t("pi.admitted") }[now.phase] ?? empty));
     },
   };
 }

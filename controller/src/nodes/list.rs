@@ -7,7 +7,10 @@ use axum::{
     Extension, Json,
     extract::{Path, State},
 };
-use cluster::{access::permissions::Permission::ViewNodes, views};
+use cluster::{
+    access::permissions::Permission::ViewNodes,
+    views::{self, restricted},
+};
 
 use super::Nodes;
 use crate::{
@@ -25,10 +28,17 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Node>> {
+async fn list(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+) -> Json<Vec<v1::Node>> {
     let state = bramble.displayed_state();
     let memory = bramble.memory();
-    Json(views::nodes(&state, &memory))
+    Json(restricted::seen_by(
+        &restricted::nodes(&state, &memory),
+        &state,
+        &user,
+    ))
 }
 
 async fn show(
@@ -38,7 +48,7 @@ async fn show(
 ) -> Result<Json<v1::NodeInWords>, V1Error> {
     let state = bramble.displayed_state();
     let memory = bramble.memory();
-    let nodes = views::nodes(&state, &memory);
+    let nodes = restricted::seen_by(&restricted::nodes(&state, &memory), &state, &user);
     let node = nodes.into_iter().find(|node| node.name == name);
     let node = node.ok_or_else(|| unknown_node(&name))?;
     let about = views::about(&node);

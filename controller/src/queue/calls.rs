@@ -1,6 +1,6 @@
 //! The routes for listing, inspecting, retrying and deleting queued calls. [`super::bulk`] changes many at once.
 
-use api::{FunctionName, Message, ToMessage, message, v1};
+use api::{FunctionName, Message, ToMessage, access::tokens::holds_token, message, v1};
 use axum::{
     Extension, Json,
     extract::{Path, Query, State},
@@ -186,12 +186,21 @@ pub(super) fn request_lost() -> Message {
     )
 }
 
-fn no_such_call(number: u64) -> ApiError {
-    ApiError::not_found(message!(
-        "queue.call-not-found",
-        "queued call {number} not found; it has finished or was deleted",
-        number
-    ))
+/// Returns a call, its batch and its index there. A call that `user` may not see does not exist for them.
+fn visible_call<'a>(
+    state: &'a cluster::State,
+    user: &str,
+    number: u64,
+) -> Result<(&'a QueuedCall, &'a CallBatch, usize), ApiError> {
+    let found = state.queue().call(number);
+    let found = found.filter(|(call, ..)| may_view_function(state, user, &call.function));
+    found.ok_or_else(|| {
+        ApiError::not_found(message!(
+            "queue.call-not-found",
+            "queued call {number} not found; it has finished or was deleted",
+            number
+        ))
+    })
 }
 
 async fn show(
@@ -202,9 +211,7 @@ async fn show(
 ) -> Result<Json<v1::QueuedRequest>, V1Error> {
     let (call, file, index, may_change) = {
         let state = bramble.state();
-        let found = state.queue().call(number);
-        let found = found.filter(|(call, ..)| may_view_function(&state, &user, &call.function));
-        let (call, batch, index) = found.ok_or_else(|| no_such_call(number))?;
+        let (call, batch, index) = visible_call(&state, &user, number)?;
         let found = CallEntry::new(&queue, number, call, batch);
         let may_change = found.may_change(&state, &user);
         (
@@ -224,7 +231,10 @@ async fn show(
 fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) -> v1::QueuedRequest {
     // Always hide these headers, because they may hold the caller's credentials for the bramble itself.
     let is_credential = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
-    let headers = request.headers.iter().filter(|(name, _)| !is_credential(name));
+    let headers = request
+        .headers
+        .iter()
+        .filter(|(name, value)| !is_credential(name) && !holds_token(value.as_bytes()));
     let headers = headers.map(|(name, value)| {
         if may_change || PUBLIC_HEADERS.contains(&name.as_str()) {
             (
@@ -261,7 +271,7 @@ async fn retry(
 ) -> Result<StatusCode, V1Error> {
     let is_failed = {
         let state = bramble.state();
-        let (call, ..) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
+        let (call, ..) = visible_call(&state, &user, number)?;
         call.failed.is_some()
     };
     if !is_failed {
@@ -283,9 +293,7 @@ async fn remove(
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(number): Path<u64>,
 ) -> Result<StatusCode, V1Error> {
-    if bramble.state().queue().call(number).is_none() {
-        return Err(no_such_call(number).into());
-    }
+    visible_call(&bramble.state(), &user, number)?;
     bramble.change(&user, delete_calls([number].into())).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -18,6 +18,7 @@ use cluster::{
         Permission::{ChangeNodes, ViewNodes},
         allows,
     },
+    access::visibility::Audience,
     updates::{self, UpdateChange},
 };
 use futures_util::TryStreamExt as _;
@@ -101,6 +102,15 @@ async fn show(
     // Hide the update URL from users who may not change nodes, because it may contain a token.
     if allows(&state, &user, ChangeNodes, None).is_err() {
         updates.address = None;
+    }
+    if !Audience::Staff.includes(&state, &user) {
+        // This sentence can name any function.
+        let names_function = |sentence: &Message| {
+            sentence
+                .id()
+                .is_some_and(|id| id.id == "updates.waiting-for-function")
+        };
+        updates.sentences.retain(|sentence| !names_function(sentence));
     }
     Json(updates)
 }

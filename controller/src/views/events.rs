@@ -84,8 +84,7 @@ async fn show(
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    let own = bramble.state().pupil(&user).map(|pupil| pupil.lesson.clone());
-    let page = Page::Projector(own.map_or(Audience::Anyone, Audience::Class));
+    let page = Page::Projector(Audience::of_user(&bramble.state(), &user));
     for_user(&bramble, &auth, &live, page, user, headers)
 }
 

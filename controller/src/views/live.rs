@@ -2,7 +2,7 @@
 //! scene.
 //!
 //! Each kind of data is always sent in full, never as a diff, so slow and new listeners see the same data. Nothing is
-//! rendered while there are no listeners. Each user gets only the functions, activity and lessons that they may see.
+//! rendered while there are no listeners. Each user gets only what they may see.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +14,7 @@ use std::{
 };
 
 use api::{FunctionName, NodeId, Revision};
-use cluster::views::{self, Audience, restricted};
+use cluster::views::{Audience, restricted};
 use serde::Serialize;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
@@ -237,7 +237,10 @@ async fn render_while_watched(inner: Arc<Inner>) {
         {
             let memory = inner.bramble.memory();
             if changed || vitals_due {
-                publish_to_all(&inner.nodes, &views::nodes(&seen, &memory));
+                publish(
+                    &inner.nodes,
+                    Rendering::list(restricted::nodes(&seen, &memory), usize::MAX),
+                );
                 vitals_shown = Some(Instant::now());
             }
             publish_to_all(&inner.problems, &memory.problems);

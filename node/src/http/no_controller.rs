@@ -55,17 +55,15 @@ impl NoController<'_> {
         Message::join("\n", [status].into_iter().chain(warning))
     }
 
-    /// Returns the data for the outage page: all nodes, and the functions that can still be called. Private functions
-    /// are left out, because anyone can open the page.
+    /// Returns the data for the outage page: all nodes, and the functions that can still be called. Anyone can open
+    /// the page, so it names only the functions in the default namespace that are not private.
     pub(crate) fn page(&self) -> meanwhile::Alone {
         let is_reachable = |node: &NodeId| self.reachable.contains(node);
         let functions = self.routes.functions.iter();
         let functions: Vec<String> = functions
-            .filter(|(_, route)| !route.private && route.ready.values().any(is_reachable))
-            .map(|(name, _)| match name.namespace() {
-                DEFAULT_NAMESPACE => name.name().to_owned(),
-                _ => name.to_string(),
-            })
+            .filter(|(name, route)| name.namespace() == DEFAULT_NAMESPACE && !route.private)
+            .filter(|(_, route)| route.ready.values().any(is_reachable))
+            .map(|(name, _)| name.name().to_owned())
             .collect();
         let pi = |(id, address): (&NodeId, &SocketAddr)| KnownPi {
             // A leader that runs an earlier version sends only the names of controllers.
@@ -162,7 +160,7 @@ mod tests {
         let routes = routes();
         assert_eq!(no_controller(&routes, &[1], 5).page().functions, ["cows"]);
         let page = no_controller(&routes, &[1, 3], 5).page();
-        assert_eq!(page.functions, ["env.lab", "cows"]);
+        assert_eq!(page.functions, ["cows"]);
         let pis = page.pis.iter().map(|pi| (pi.name.as_str(), pi.answers, pi.is_me));
         assert_eq!(
             pis.collect::<Vec<_>>(),

@@ -77,6 +77,20 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
     ]);
     for summary in functions {
         let function = &summary.function;
+        if summary.private {
+            let name = format_name(&function.name, &function.namespace);
+            let none = || Cell::from("");
+            table.row([
+                name.into(),
+                Cell::toned("private", Tone::Dim),
+                none(),
+                none(),
+                none(),
+                none(),
+                none(),
+            ]);
+            continue;
+        }
         let mut nodes = summary.nodes.clone();
         nodes.dedup();
         let (status, tone) = status(summary.status);

@@ -1,12 +1,17 @@
 //! Decides who may view the details of a namespace or function: its code, settings, errors, logs, events and data.
 //!
-//! Roles that can view functions see all details, with two exceptions: pupils' work in a private class, and tasks,
-//! which hold a model answer. Those details are visible only to users who may change the function. Function names stay
-//! visible within a class, so that pupils can call each other's functions.
+//! A user always sees the namespaces that they may change. Beyond those:
+//!
+//! - A user who is limited to namespaces sees nothing, except that pupils see their classmates' work. They also learn
+//!   the names of classmates' functions and of those in the default namespace, so that they can call them.
+//! - Nobody sees pupils' work in a private class, or tasks, which hold a model answer.
 //!
 //! These rules apply in addition to each route's role check, and do not repeat that check.
 
-use api::{FunctionName, Message, ToMessage, message, message::Argument, problems::ProblemKind};
+use api::{
+    FunctionName, Message, ToMessage, ids::DEFAULT_NAMESPACE, message, message::Argument,
+    problems::ProblemKind,
+};
 
 use crate::{access::permissions::allows, roles::Permission, state::State};
 
@@ -47,21 +52,47 @@ pub fn manages_namespace(state: &State, user: &str, namespace: &str) -> bool {
     })
 }
 
+/// Whether `user` is limited to certain namespaces. So is a user who does not exist.
+pub fn is_limited(state: &State, user: &str) -> bool {
+    state
+        .users()
+        .get(user)
+        .is_none_or(|account| account.namespaces.is_some())
+}
+
+/// Whether a user who is limited to namespaces manages `namespace`. Its functions must then learn no more than that user.
+pub(crate) fn has_limited_user(state: &State, namespace: &str) -> bool {
+    let mut limits = state
+        .users()
+        .values()
+        .filter_map(|account| account.namespaces.as_ref());
+    state.pupil(namespace).is_some() || limits.any(|own| own.contains(namespace))
+}
+
+fn is_classmate(state: &State, user: &str, namespace: &str) -> bool {
+    let pupils = state.pupil(user).zip(state.pupil(namespace));
+    pupils.is_some_and(|(own, other)| own.lesson == other.lesson)
+}
+
 /// Whether `user` may view the contents of `namespace`.
 pub fn may_view_namespace(state: &State, user: &str, namespace: &str) -> bool {
-    manages_namespace(state, user, namespace) || !is_private_namespace(state, namespace)
+    manages_namespace(state, user, namespace)
+        || !is_private_namespace(state, namespace)
+            && (!is_limited(state, user) || is_classmate(state, user, namespace))
 }
 
 /// Whether `user` may view the details of the function `name`. The function may already have been removed.
 pub fn may_view_function(state: &State, user: &str, name: &FunctionName) -> bool {
-    manages_namespace(state, user, name.namespace()) || !is_private_function(state, name)
+    Audience::of_details(state, name).includes(state, user)
 }
 
-/// Whether `user` may view the details of the list entry `name`. Entries that are not functions, such as apps, are not
-/// restricted.
+/// Whether `user` may view the details of the list entry `name`. An entry that is not a function, such as an app, is
+/// hidden only from limited users.
 pub fn may_view_listed(state: &State, user: &str, name: &str) -> bool {
-    let function = name.parse().ok();
-    function.is_none_or(|function| may_view_function(state, user, &function))
+    match name.parse() {
+        Ok(function) => may_view_function(state, user, &function),
+        Err(_) => !is_limited(state, user),
+    }
 }
 
 /// The kind and the title's message id of each problem that everyone may see, although it affects no particular node or
@@ -89,26 +120,51 @@ pub enum Audience {
     Everyone,
     /// The users who may change functions in this namespace.
     Owners(String),
+    /// The users who may view the contents of this namespace.
+    Readers(String),
+    /// The user with this name.
+    User(String),
     /// The pupils of the class with this code.
     Class(String),
     /// The users who may change functions in every namespace.
     Staff,
     /// The users who may manage nodes and apps.
     Admins,
-    /// The users who are not pupils.
-    NotPupils,
+    /// The users who are not limited to namespaces.
+    Unlimited,
 }
 
 impl Audience {
+    /// Returns the users who may view the details of the function `name`.
+    pub fn of_details(state: &State, name: &FunctionName) -> Self {
+        let namespace = name.namespace().to_owned();
+        if is_private_function(state, name) {
+            Self::Owners(namespace)
+        } else {
+            Self::Readers(namespace)
+        }
+    }
+
+    /// Returns the users who may learn the name of the function `name` even without its details, if there are any.
+    pub fn of_name(state: &State, name: &FunctionName) -> Option<Self> {
+        match state.pupil(name.namespace()) {
+            Some(pupil) => Some(Self::Class(pupil.lesson.clone())),
+            None => (name.namespace() == DEFAULT_NAMESPACE && !is_private_function(state, name))
+                .then_some(Self::Everyone),
+        }
+    }
+
     /// Whether `user` belongs to this audience.
     pub fn includes(&self, state: &State, user: &str) -> bool {
         match self {
             Self::Everyone => true,
             Self::Owners(namespace) => manages_namespace(state, user, namespace),
+            Self::Readers(namespace) => may_view_namespace(state, user, namespace),
+            Self::User(name) => name == user,
             Self::Class(code) => state.pupil(user).is_some_and(|pupil| pupil.lesson == *code),
             Self::Staff => allows(state, user, Permission::ChangeFunctions, None).is_ok(),
             Self::Admins => allows(state, user, Permission::ChangeNodes, None).is_ok(),
-            Self::NotPupils => state.users().get(user).is_some_and(|account| !account.is_pupil()),
+            Self::Unlimited => !is_limited(state, user),
         }
     }
 }

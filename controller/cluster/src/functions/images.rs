@@ -37,7 +37,7 @@ use crate::{
 };
 
 pub use building::{PlannedBuild, builders, built};
-pub use list::{copies, list};
+pub use list::{copies, list, list_for};
 
 /// The result of resolving an image name without contacting a registry.
 #[derive(Clone, Debug, PartialEq)]

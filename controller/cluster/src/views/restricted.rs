@@ -1,16 +1,16 @@
-//! The lists of functions, events and classes, where each entry records who may see it. A list is built once and then
+//! The lists of functions, nodes, events and classes, where each entry records who may see it. A list is built once and then
 //! filtered for each user.
 
 use std::collections::BTreeMap;
 
-use api::{FunctionName, functions::openfaas::FunctionStatus, message, v1};
+use api::{FunctionName, ToMessage, functions::openfaas::FunctionStatus, message, problems::ProblemKind, v1};
 
 use super::{event, function_summaries_where};
 use crate::{
-    access::visibility::{Audience, is_about_shared_problem, is_private_function, is_private_namespace},
+    access::visibility::{Audience, is_about_shared_problem, is_private_namespace},
     leader::memory::LeaderMemory,
     lessons,
-    state::{State, activity::Event},
+    state::{State, activity::Event, command::Actor},
 };
 
 /// The features whose events never name a pupil.
@@ -18,16 +18,15 @@ const FEATURES_WITHOUT_PUPILS: [&str; 8] = [
     "apps", "backup", "clocks", "images", "nodes", "problems", "settings", "updates",
 ];
 
+/// The features whose events concern only the Pis, and never name a function, an image or an app.
+const FEATURES_OF_NODES: [&str; 4] = ["clocks", "nodes", "problems", "updates"];
+
 /// A list entry with a different version for each audience. A user gets the first version whose audience includes them,
 /// or nothing if there is no such version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restricted<T>(Vec<(Audience, T)>);
 
 impl<T> Restricted<T> {
-    fn only(audience: Audience, value: T) -> Self {
-        Self(vec![(audience, value)])
-    }
-
     /// Returns the version that `user` may see.
     pub fn seen_by(&self, state: &State, user: &str) -> Option<&T> {
         let mut versions = self.0.iter();
@@ -51,20 +50,15 @@ pub fn seen_by<T: Clone>(list: &[Restricted<T>], state: &State, user: &str) -> V
     visible.cloned().collect()
 }
 
-/// Lists the functions that match `wanted`. In a private class, pupils see only minimal details of their classmates'
-/// functions.
+/// Lists the functions that match `wanted`. A user who may only call a function gets no more than its name.
 pub fn functions(
     state: &State,
     memory: &LeaderMemory,
     wanted: impl Fn(&FunctionName) -> bool,
 ) -> Vec<Restricted<v1::FunctionSummary>> {
     let restrict = |(name, summary): (&FunctionName, v1::FunctionSummary)| {
-        if !is_private_function(state, name) {
-            return Restricted::only(Audience::Everyone, summary);
-        }
-        let pupil = state.pupil(name.namespace());
-        let outline = pupil.map(|pupil| (Audience::Class(pupil.lesson.clone()), outline(&summary)));
-        let whole = (Audience::Owners(name.namespace().to_owned()), summary);
+        let outline = Audience::of_name(state, name).map(|audience| (audience, outline(&summary)));
+        let whole = (Audience::of_details(state, name), summary);
         Restricted([whole].into_iter().chain(outline).collect())
     };
     let summaries = function_summaries_where(state, memory, wanted);
@@ -82,7 +76,6 @@ fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
         function: FunctionStatus {
             name: summary.function.name.clone(),
             namespace: summary.function.namespace.clone(),
-            created_at: summary.function.created_at.clone(),
             ..FunctionStatus::default()
         },
         status: v1::FunctionPhase::ScaledToZero,
@@ -98,26 +91,53 @@ fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
     }
 }
 
+/// Lists the nodes. Limited users get them without the parts that name functions or images.
+pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<Restricted<v1::Node>> {
+    let restrict = |whole: v1::Node| {
+        let mut node = whole.clone();
+        if let Some(light) = &mut node.light {
+            light.replicas.clear();
+        }
+        for damage in node
+            .problems
+            .extract_if(.., |warning| warning.is(ProblemKind::ImageDamaged))
+        {
+            node.warnings.retain(|text| *text != damage.message());
+        }
+        Restricted(vec![(Audience::Unlimited, whole), (Audience::Everyone, node)])
+    };
+    super::nodes(state, memory).into_iter().map(restrict).collect()
+}
+
 /// Lists the events, newest first.
 pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
     let has_private_class = state.lessons().values().any(|lesson| lesson.is_private);
     let restrict = |stored: &Event| {
         let shown = event(state, stored);
         let audience = match &stored.function {
-            Some(name) if is_private_function(state, name) => Audience::Owners(name.namespace().to_owned()),
+            Some(name) => Audience::of_details(state, name),
             None if feature(stored) == Some("problems")
                 && stored.node.is_none()
                 && !is_about_shared_problem(&stored.text) =>
             {
                 Audience::Admins
             }
-            None if feature(stored) == Some("apps") => Audience::NotPupils,
             // Actions by a pupil in a private class, such as changing a secret.
             None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
             None if has_private_class && may_name_pupil(stored) => Audience::Staff,
-            _ => Audience::Everyone,
+            None if feature(stored).is_some_and(|feature| FEATURES_OF_NODES.contains(&feature)) => {
+                Audience::Everyone
+            }
+            None => Audience::Unlimited,
         };
-        Restricted::only(audience, shown)
+        // An event about a secret does not record its namespace, but whoever made the change may see it.
+        let own = match &stored.actor {
+            Actor::User(user) if stored.function.is_none() && feature(stored) == Some("secrets") => {
+                Some((Audience::User(user.clone()), shown.clone()))
+            }
+            _ => None,
+        };
+        Restricted([(audience, shown)].into_iter().chain(own).collect())
     };
     state.activity().rev().map(restrict).collect()
 }
@@ -145,7 +165,7 @@ pub fn classes(state: &State) -> Vec<Restricted<v1::Lesson>> {
         Restricted(vec![
             (Audience::Class(code), class.clone()),
             (Audience::Staff, class),
-            (Audience::NotPupils, for_others),
+            (Audience::Unlimited, for_others),
         ])
     };
     lessons::view::all(state).into_iter().map(restrict).collect()

@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{FunctionName, NodeId, ReplicaId, ids::DEFAULT_NAMESPACE, leader::sync::Phase, v1};
 use serde::Serialize;
@@ -42,12 +42,34 @@ pub enum Audience {
     Class(String),
     /// No class was chosen. If only one class is open, it is shown unless it is private.
     Anyone,
+    /// No class, for a user who is limited to these namespaces.
+    Limited(BTreeSet<String>),
 }
 
 impl Audience {
+    /// Returns what `user` sees without choosing a class.
+    pub fn of_user(state: &State, user: &str) -> Self {
+        let own = state.users().get(user).and_then(|user| user.namespaces.clone());
+        match state.pupil(user) {
+            Some(pupil) => Self::Class(pupil.lesson.clone()),
+            None => own.map_or(Self::Anyone, Self::Limited),
+        }
+    }
+
+    /// Whether to show `namespace`, which is neither the default one nor a pupil's. A class must not learn its functions.
+    fn includes(&self, namespace: &str) -> bool {
+        match self {
+            Self::Class(_) => false,
+            Self::Anyone => true,
+            Self::Limited(own) => own.contains(namespace),
+        }
+    }
+
     fn code<'a>(&'a self, state: &'a State) -> Option<&'a str> {
-        if let Self::Class(code) = self {
-            return Some(code);
+        match self {
+            Self::Class(code) => return Some(code),
+            Self::Limited(_) => return None,
+            Self::Anyone => {}
         }
         let mut open = state.lessons().iter().filter(|(_, lesson)| !lesson.is_closed);
         let (code, lesson) = open.next()?;
@@ -146,7 +168,8 @@ impl<'a> Scene<'a> {
         let code = audience.code(state);
         let lesson = code.and_then(|code| state.lessons().get(code));
         let busywork = busywork(state, memory);
-        let functions = busywork.map_or_else(|| functions_for(state, code), |only| BTreeMap::from([only]));
+        let functions =
+            busywork.map_or_else(|| functions_for(state, audience), |only| BTreeMap::from([only]));
         let mut millicores: BTreeMap<NodeId, u64> = BTreeMap::new();
         for (_, replica, used) in usage::of_replicas(state, memory) {
             *millicores.entry(replica.node).or_default() += u64::from(used.cpu.millis());
@@ -249,15 +272,16 @@ fn busywork<'a>(state: &'a State, memory: &LeaderMemory) -> Option<(&'a Function
     (function.spec.image == BUSYWORK.1 && is_called).then_some((name, function))
 }
 
-/// Returns the functions of the class `code` if it is open, and those that belong to no pupil, apart from the teacher's
+/// Returns the functions of the audience's class if it is open, and the others that it may know, apart from the teacher's
 /// originals of tasks. Other classes' functions are not iterated over.
-fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a FunctionName, &'a Function> {
+fn functions_for<'a>(state: &'a State, audience: &Audience) -> BTreeMap<&'a FunctionName, &'a Function> {
+    let code = audience.code(state);
     let mut functions: BTreeMap<_, &Function> = BTreeMap::new();
     for (name, namespace) in state.namespaces() {
         let is_shown = match &namespace.pupil {
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
             // Hide namespaces left over from a deleted class, because they still carry pupils' names.
-            None => name == DEFAULT_NAMESPACE || !has_pupil_settings(&namespace),
+            None => name == DEFAULT_NAMESPACE || audience.includes(&name) && !has_pupil_settings(&namespace),
         };
         if is_shown {
             let in_namespace = state.functions_in(state.account(&name));

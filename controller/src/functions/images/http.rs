@@ -19,7 +19,6 @@ use cluster::{
         self,
         Permission::{ChangeFunctions, ChangeNodes, ViewFunctions},
     },
-    access::visibility::may_view_listed,
     functions::images,
 };
 use futures_util::TryStreamExt as _;
@@ -61,13 +60,11 @@ async fn list(
     Extension(signed_in): Extension<SignedIn>,
 ) -> Json<Vec<v1::Image>> {
     let state = bramble.state();
-    let mut images = images::list(&state, &bramble.memory().reports);
-    for image in &mut images {
-        image
-            .used_by
-            .retain(|name| may_view_listed(&state, &signed_in.user, name));
-    }
-    Json(images)
+    Json(images::list_for(
+        &state,
+        &bramble.memory().reports,
+        &signed_in.user,
+    ))
 }
 
 /// Streams an archive created by `docker save` to a node.

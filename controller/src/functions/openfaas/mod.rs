@@ -8,7 +8,10 @@ pub(crate) mod logs;
 pub(crate) mod secrets;
 
 use api::{FunctionName, ids::DEFAULT_NAMESPACE, message};
-use cluster::access::visibility::{Private, may_view_namespace};
+use cluster::access::{
+    permissions::{Permission::ChangeFunctions, allows},
+    visibility::{Private, may_view_namespace},
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -22,8 +25,25 @@ pub(crate) struct NamespaceQuery {
     pub(crate) namespace: String,
 }
 
-/// Returns the requested namespace, which must exist and be visible to `user`. Clients may send it in the body, in the
-/// query, in both or in neither.
+/// Returns the namespace that a request reads, which must exist and be visible to `user`.
+pub(crate) fn viewed_namespace<'a>(
+    bramble: &Bramble,
+    user: &str,
+    in_query: &'a str,
+) -> Result<&'a str, ApiError> {
+    let namespace = if in_query.is_empty() {
+        DEFAULT_NAMESPACE
+    } else {
+        in_query
+    };
+    if !may_view_namespace(&bramble.state(), user, namespace) {
+        return Err(Private.into());
+    }
+    existing_namespace(bramble, namespace)
+}
+
+/// Returns the namespace that a request changes, which must exist. Clients may send it in the body, in the query, in both
+/// or in neither. A user who may not change it is refused before any other error can reveal its contents.
 pub(crate) fn namespace<'a>(
     bramble: &Bramble,
     user: &str,
@@ -44,15 +64,19 @@ pub(crate) fn namespace<'a>(
             )));
         }
     };
+    if namespace != DEFAULT_NAMESPACE && !may_view_namespace(&bramble.state(), user, namespace) {
+        allows(&bramble.state(), user, ChangeFunctions, Some(namespace))?;
+    }
+    existing_namespace(bramble, namespace)
+}
+
+fn existing_namespace<'a>(bramble: &Bramble, namespace: &'a str) -> Result<&'a str, ApiError> {
     if bramble.state().namespace(namespace).is_none() {
         return Err(ApiError::bad_request(message!(
             "functions.namespace-unknown",
             "there is no namespace {namespace}: an admin can create it",
             namespace
         )));
-    }
-    if !may_view_namespace(&bramble.state(), user, namespace) {
-        return Err(Private.into());
     }
     Ok(namespace)
 }

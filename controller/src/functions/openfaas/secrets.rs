@@ -31,7 +31,7 @@ use cluster::{
 use http::StatusCode;
 use zeroize::{Zeroize, Zeroizing};
 
-use super::{NamespaceQuery, namespace};
+use super::{NamespaceQuery, namespace, viewed_namespace};
 use crate::{
     functions::{Functions, images::credentials},
     http::{ApiError, PlainText, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
@@ -75,7 +75,7 @@ async fn list(
     Extension(signed_in): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
 ) -> Result<Json<Vec<SecretListing>>, ApiError> {
-    let namespace = namespace(&bramble, &signed_in.user, "", &query.namespace)?;
+    let namespace = viewed_namespace(&bramble, &signed_in.user, &query.namespace)?;
     let state = bramble.state();
     let names = state
         .secrets()

@@ -19,7 +19,7 @@ use cluster::{
         self,
         Permission::{ChangeFunctions, ChangeNodes, ViewFunctions},
     },
-    access::visibility::may_view_listed,
+    access::visibility::{is_limited, may_view_listed},
     packages::{self, Wheel},
 };
 use http::StatusCode;
@@ -57,6 +57,7 @@ async fn list(
     for wheel in &mut wheels {
         wheel.used_by.retain(|name| may_view_listed(&state, &user, name));
     }
+    wheels.retain(|wheel| !wheel.used_by.is_empty() || !is_limited(&state, &user));
     Json(wheels)
 }
 

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use api::{leader::sync::METRICS_PATH, message, text::metrics::CONTENT_TYPE};
 use axum::{
-    Json,
+    Extension, Json,
     body::Body,
     extract::{Path, State},
     response::{IntoResponse as _, Response},
 };
-use cluster::access::permissions::Permission::ViewNodes;
+use cluster::access::{permissions::Permission::ViewNodes, visibility::is_limited};
 use http::{Request, header};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use transport::Peer;
 
 use crate::{
-    http::{ApiError, Route, Tag, V1Error, get},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get},
     leader::Bramble,
     nodes::node_by_name,
     views::Views,
@@ -41,7 +41,18 @@ pub(crate) fn routes() -> Vec<Route<Views>> {
     ]
 }
 
-async fn node_metrics(State(views): State<Views>, Path(name): Path<String>) -> Result<Response, V1Error> {
+async fn node_metrics(
+    State(views): State<Views>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+) -> Result<Response, V1Error> {
+    if is_limited(&views.bramble.state(), &user) {
+        return Err(ApiError::forbidden(message!(
+            "metrics.denied-limited",
+            "a node's metrics cover all namespaces, and you are limited to some; use an account with the role viewer"
+        ))
+        .into());
+    }
     let id = node_by_name(&views.bramble.state(), &name)?;
     let scrape = async {
         let address = views.bramble.address(id)?;

@@ -5,6 +5,7 @@ use api::functions::source::{Runtime, Source};
 use super::*;
 use crate::{
     FunctionAction, LeaderMemory,
+    access::namespaces::Namespace,
     placement::routes::routes,
     roles::Role,
     state::command::Expect,
@@ -55,7 +56,8 @@ fn with_source(world: World, rest: &str, file: &str) -> World {
 
 #[test]
 fn private_function_is_visible_only_to_users_who_manage_it() {
-    assert_eq!(viewers(&school(false), "hello.ada"), USERS);
+    let not_cleo = Vec::from_iter(USERS.into_iter().filter(|user| *user != "cleo"));
+    assert_eq!(viewers(&school(false), "hello.ada"), not_cleo);
     let mut world = school(true);
     for is_paused in [false, true] {
         Arc::make_mut(world.state.lessons.get_mut("class").unwrap()).is_paused = is_paused;
@@ -69,7 +71,10 @@ fn private_function_is_visible_only_to_users_who_manage_it() {
 #[test]
 fn task_is_hidden_while_any_version_contains_the_model_answer() {
     let world = with_source(school(false), "", "README.md");
-    assert_eq!(viewers(&world, "greet"), USERS);
+    assert_eq!(
+        viewers(&world, "greet"),
+        ["teacher", "deployer", "viewer", "invoker"]
+    );
     let task = r#","annotations":{"bramble.task":"true"}"#;
     let world = with_source(world, task, "teacher/answer.py");
     assert_eq!(viewers(&world, "greet"), ["teacher", "deployer"]);
@@ -102,5 +107,29 @@ fn only_staff_and_classmates_see_pupil_names_in_a_private_class() {
             [!is_private; 3]
         );
         assert_eq!(routes(&state).functions[&name("hello.ada")].private, is_private);
+    }
+}
+
+#[test]
+fn limited_users_learn_only_the_names_of_the_teachers_shared_functions() {
+    for is_private in [false, true] {
+        let state = school(is_private)
+            .namespace("staff", Namespace::default())
+            .deployed(r#"marks,"envVars":{"password":"plum"}"#)
+            .deployed("exam.staff")
+            .state;
+        let functions = restricted::functions(&state, &LeaderMemory::new(&state, moment(0)), |_| true);
+        let events = restricted::events(&state);
+        for user in ["ben", "cleo", "helper", "viewer"] {
+            let seen = serde_json::json!([seen_by(&functions, &state, user), seen_by(&events, &state, user)]);
+            let has = |text| seen.to_string().contains(text);
+            assert!(has("marks"), "{user}");
+            assert_eq!(
+                [has("plum"), has("exam"), has("staff")],
+                [user == "viewer"; 3],
+                "{user}"
+            );
+            assert_eq!(may_view_namespace(&state, user, "openfaas-fn"), user == "viewer");
+        }
     }
 }

@@ -13,7 +13,12 @@ use api::{
 };
 
 use super::{NodeImage, node_images};
-use crate::{functions::Function, nodes::reports::Reports, state::State};
+use crate::{
+    access::visibility::{is_limited, manages_namespace, may_view_listed},
+    functions::Function,
+    nodes::reports::Reports,
+    state::State,
+};
 
 /// The image that a name in the list refers to.
 #[derive(Debug, Default)]
@@ -69,6 +74,29 @@ pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
         .iter()
         .map(|(name, entry)| view(state, &images, name, entry))
         .collect()
+}
+
+/// Like [`list`], but only what `user` may see. A limited user sees the built-in images and those that their namespaces run.
+pub fn list_for(state: &State, reports: &Reports, user: &str) -> Vec<v1::Image> {
+    let mut listed = list(state, reports);
+    if is_limited(state, user) {
+        let functions = state.functions().iter();
+        // A function that is still waiting for its image does not count, because anyone can enter any name.
+        let own = functions.filter(|(name, function)| {
+            manages_namespace(state, user, name.namespace()) && !function.lacks_image()
+        });
+        let own: BTreeSet<_> = own
+            .map(|(name, function)| (familiar_name(&function.spec.image), short_name(name)))
+            .collect();
+        listed.retain(|image| {
+            let mut users = image.used_by.iter();
+            image.built_in || users.any(|name| own.contains(&(image.name.clone(), name.clone())))
+        });
+    }
+    for image in &mut listed {
+        image.used_by.retain(|name| may_view_listed(state, user, name));
+    }
+    listed
 }
 
 /// Returns the list entry for the image `name`, and the image's id on each node that holds it.

@@ -8,7 +8,7 @@ use super::{Event, LoopGuard, MAX_PENDING};
 use crate::{
     access::{
         shares::{Resource, Usage},
-        visibility::{is_private_function, is_shared_problem},
+        visibility::{has_limited_user, is_private_function, is_shared_problem},
     },
     queue::{QueueAction, QueuedCall},
     state::State,
@@ -77,20 +77,19 @@ impl Batch {
 /// Whether the function `subscriber` may receive `event`.
 ///
 /// Anyone who can read a subscriber's logs or data could learn what events it received. Events about private functions
-/// therefore go only to private functions in the same namespace. Pupils get no events about other users' functions,
-/// because each save would otherwise trigger calls for the whole class. Nor do they hear of problems that only admins
-/// may see.
+/// therefore go only to private functions in the same namespace. The namespace of a pupil or another limited user gets
+/// no events about other namespaces' functions, nor about problems that only admins may see.
 fn may_see(state: &State, subscriber: &FunctionName, event: &Event) -> bool {
     let Some(subject) = &event.subject.function else {
         let problem = event.subject.problem.as_deref();
         let is_public = event.subject.node.is_some() || problem.is_none_or(is_shared_problem);
-        return is_public || state.pupil(subscriber.namespace()).is_none();
+        return is_public || !has_limited_user(state, subscriber.namespace());
     };
     let is_own = subject.namespace() == subscriber.namespace();
     if event.is_private || is_private_function(state, subject) {
         is_own && is_private_function(state, subscriber)
     } else {
-        is_own || state.pupil(subscriber.namespace()).is_none()
+        is_own || !has_limited_user(state, subscriber.namespace())
     }
 }
 

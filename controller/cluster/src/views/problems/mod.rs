@@ -20,7 +20,7 @@ pub(super) use nodes::node_warnings;
 
 use crate::{
     access::permissions::{Permission, allows},
-    access::visibility::is_shared_problem,
+    access::visibility::{is_limited, is_shared_problem, may_view_function},
     leader::memory::{LeaderMemory, RECENT_BOOT_S},
     problems::{Onset, Problem, Survey, Tracker},
     state::State,
@@ -113,7 +113,8 @@ pub fn current(state: &State, survey: Survey, tracker: &Tracker) -> Vec<Problem>
     problems
 }
 
-/// Lists the current and muted problems that `user` may see. Only admins see problems about apps and settings.
+/// Lists the current and muted problems that `user` may see. Only admins see problems about apps and settings. Limited
+/// users do not see those of nodes either, because they can name apps and images.
 pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
     let recorded = state.problems();
     let is_admin = allows(state, user, Permission::ChangeNodes, None).is_ok();
@@ -130,9 +131,12 @@ pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
     });
     let mut list = ProblemList::default();
     for (problem, active) in all {
-        let is_public =
-            problem.node.is_some() || problem.function.is_some() || is_shared_problem(&problem.key);
-        if !is_admin && !is_public {
+        let is_visible = match (&problem.function, problem.node) {
+            (Some(function), _) => may_view_function(state, user, function),
+            (None, Some(_)) => !is_limited(state, user),
+            (None, None) => is_shared_problem(&problem.key),
+        };
+        if !is_admin && !is_visible {
             continue;
         }
         let mute = recorded.muted.get(&problem.key);

@@ -4,8 +4,10 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
+    access::namespaces::Namespace,
     leader::sync,
     lessons::Lesson,
+    roles::Role,
     testing::{World, bramble, counters, moment, pi, report},
     views,
 };
@@ -107,4 +109,18 @@ fn originals_of_tasks_are_not_shown() {
         functions(&world.state, &class(), "env"),
         ["env.ada", "env.openfaas-fn"]
     );
+}
+
+#[test]
+fn other_namespaces_are_hidden_from_classes_and_limited_users() {
+    let world = with_a_class()
+        .namespace("staff", Namespace::default())
+        .namespace("shop", Namespace::default())
+        .user("vera", Role::Deployer, Some("shop"))
+        .user("viewer", Role::Viewer, None);
+    let state = world.deployed("env.staff").deployed("env.shop").settled().state;
+    let shown = |user| functions(&state, &Audience::of_user(&state, user), "env");
+    assert_eq!(shown("ada"), ["env.ada", "env.openfaas-fn"]);
+    assert_eq!(shown("vera"), ["env.openfaas-fn", "env.shop"]);
+    assert_eq!(shown("viewer").len(), 4);
 }
