@@ -46,7 +46,12 @@ fn write_task(nodes: &mut Nodes, checks: &str) {
 
 /// Creates a class, and returns its code and its API path.
 fn create_class(nodes: &mut Nodes) -> (String, String) {
-    let created = nodes.request(0, "POST", "/api/v1/lessons", &json!({"title": "7b/Süd"}));
+    let created = nodes.request(
+        0,
+        "POST",
+        "/api/v1/lessons",
+        &json!({"title": "7b/Süd", "private": false}),
+    );
     let code = created.json()["code"].as_str().unwrap().to_owned();
     let path = format!("/api/v1/lessons/{code}");
     (code, path)
