@@ -2,23 +2,24 @@
 
 import { h, say } from "../dom.js";
 import { t } from "../texts.js";
+import { draw } from "./drawings.js";
 
 const LENGTH = 3;
 
-/** Every device from 2012 on can draw these emoji, and the names serve those that have no emoji font. */
+/** Each picture's name in the API, and its label. */
 const PICTURES = [
-  ["cat", "🐱", t("join.cat")],
-  ["fish", "🐟", t("join.fish")],
-  ["elephant", "🐘", t("join.elephant")],
-  ["turtle", "🐢", t("join.turtle")],
-  ["banana", "🍌", t("join.banana")],
-  ["pizza", "🍕", t("join.pizza")],
-  ["flower", "🌻", t("join.flower")],
-  ["moon", "🌙", t("join.moon")],
-  ["house", "🏠", t("join.house")],
-  ["car", "🚗", t("join.car")],
-  ["football", "⚽", t("join.football")],
-  ["crown", "👑", t("join.crown")],
+  ["cat", t("join.cat")],
+  ["fish", t("join.fish")],
+  ["elephant", t("join.elephant")],
+  ["turtle", t("join.turtle")],
+  ["banana", t("join.banana")],
+  ["pizza", t("join.pizza")],
+  ["flower", t("join.flower")],
+  ["moon", t("join.moon")],
+  ["house", t("join.house")],
+  ["car", t("join.car")],
+  ["football", t("join.football")],
+  ["crown", t("join.crown")],
 ];
 
 /** @param {string} name */
@@ -98,13 +99,8 @@ export function choosePictures(name, problem, complete) {
 // The order is random, so that neither a neighbour nor the marks on a screen reveal the pictures by their positions.
 const shuffled = PICTURES.map((picture) => ({ picture, rank: Math.random() })).sort((a, b) => a.rank - b.rank);
 part("grid").append(
-  ...shuffled.map(({ picture: [id, emoji, label] }) =>
-    h(
-      "button",
-      { type: "button", "data-picture": id, onclick: () => press(id) },
-      h("span", { "aria-hidden": "true" }, emoji),
-      label,
-    ),
+  ...shuffled.map(({ picture: [id, label] }) =>
+    h("button", { type: "button", "data-picture": id, onclick: () => press(id) }, draw(id), label),
   ),
 );
 part("clear").addEventListener("click", () => select([]));
