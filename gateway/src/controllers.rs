@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{Request, Response, request::Builder};
 use transport::{Client, Peer};
 
-use crate::{headers::FAILED_HEADER, table::shared::SharedTable};
+use crate::{headers::FAILED_HEADER, status::Status, table::shared::SharedTable};
 
 /// The time limit for the leader's response.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,14 +19,6 @@ const MAX_MESSAGE_BYTES: usize = 64 << 10;
 pub(crate) fn leader_first(routes: &Routes) -> impl Iterator<Item = NodeId> {
     let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
     routes.leader.iter().chain(others).copied()
-}
-
-/// The leader's description of a function that has no ready replica.
-#[derive(Clone, Debug)]
-pub(crate) struct Status {
-    pub(crate) text: Message,
-    /// Whether the text says why the function has failed.
-    pub(crate) is_for_owners: bool,
 }
 
 /// Sends queries to the controllers that the routes list.

@@ -245,7 +245,7 @@ impl Gateway {
 
     /// Returns the error that this gateway has hidden from a caller, given the path after
     /// [`CALL_ERROR_PREFIX`](crate::CALL_ERROR_PREFIX).
-    pub fn call_error(&self, path: &str) -> Option<Response<Body>> {
+    pub fn call_error(&self, path: &str) -> Option<Response<Bytes>> {
         let (function, call_id) = path.split_once('/')?;
         self.0.table.find(function)?.counts.recent_errors.find(call_id)
     }

@@ -23,7 +23,7 @@
 //!
 //! - `table` maps functions to replicas, and keeps the `connections` to them. It is in memory, and the agent replaces it
 //!   when the leader sends a new one. A warm call therefore involves neither Raft nor the `controllers`.
-//! - `request`, `caller`, `attempts`, `delay` and `timeline` describe a call in flight.
+//! - `request`, `caller`, `attempts`, `delay`, `status` and `timeline` describe a call in flight.
 //! - `path`, `headers` and `responses` define what is sent and received.
 //! - `mask` removes the values of secrets from errors, and lets the agent do the same for logs.
 //! - `config`, `this_node` and `job_times` hold the node's settings.
@@ -54,6 +54,7 @@ mod responses;
 mod route;
 mod runs;
 mod send;
+mod status;
 mod table;
 mod this_node;
 mod timeline;

@@ -13,10 +13,10 @@ use http1::{
 
 use crate::{
     body::Body,
-    controllers::Status,
     count::counters::CLIENT_DISCONNECTED,
     delay::Delay,
     headers::{FAILED, I18N, INTERNAL, REFUSED},
+    status::Status,
 };
 
 /// The response to a call. It is boxed because it is returned through a dozen functions.

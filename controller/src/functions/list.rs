@@ -11,6 +11,7 @@ use cluster::{
         Permission::{Teach, ViewFunctions},
         allows,
     },
+    access::visibility::manages_namespace,
     queue::triggers,
     views::{self, restricted},
 };
@@ -23,7 +24,7 @@ use super::{
 };
 use crate::{
     http::{Route, SignedIn, Tag, V1Error, get},
-    leader::Bramble,
+    leader::{Bramble, Vault},
     queue::Queue,
 };
 
@@ -85,6 +86,7 @@ async fn list(
 
 async fn show(
     State(bramble): State<Bramble>,
+    State(vault): State<Vault>,
     State(queue): State<Queue>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
@@ -96,10 +98,15 @@ async fn show(
         let clock = clock(&bramble, &zone);
         let trigger = triggers::trigger(&state, &queue.triggers(), &full_name, clock);
         let error_response = views::error_response(&state, &bramble.memory(), &full_name, &user);
-        Some(v1::Function {
-            error_response,
+        let function = v1::Function {
+            error_response: error_response.map(|text| vault.mask(&state, &full_name, &text)),
             trigger,
             ..function
+        };
+        Some(if manages_namespace(&state, &user, &namespace) {
+            function
+        } else {
+            views::causes::function(function)
         })
     });
     Ok(found

@@ -166,6 +166,19 @@ impl Vault {
         seal(&*self.key(state)?, value, purpose)
     }
 
+    /// Masks the current secrets of `function` in the start of a response that it chose, which nodes leave unchanged.
+    pub(crate) fn mask(&self, state: &State, function: &api::FunctionName, text: &str) -> String {
+        let names = state
+            .function(function)
+            .into_iter()
+            .flat_map(|function| &function.spec.secrets);
+        let values = names.filter_map(|name| {
+            let name = SecretName::new(function.namespace(), name);
+            self.open(state, &name).ok().flatten()
+        });
+        gateway::Mask::new(values).apply(text).into_owned()
+    }
+
     /// Decrypts a value that was encrypted for this `purpose`.
     pub(crate) fn open_for(
         &self,

@@ -125,11 +125,11 @@ impl<'a> CallEntry<'a> {
         allows(state, user, ChangeFunctions, Some(self.call.function.namespace())).is_ok()
     }
 
-    /// Converts the call to its API form. The error response is included only for users who may change the function,
-    /// because that response may quote the request.
+    /// Converts the call to its API form. The error is included only for users who may change the function, because it
+    /// may quote the code or the request.
     fn view(&self, queue: &Queue, may_change: bool) -> v1::QueuedCall {
         let attempts = queue.dispatcher().attempts_of(self.number, self.call);
-        let (error, response) = match attempts.error {
+        let (error, response) = match attempts.error.filter(|_| may_change) {
             Some(error) => (Some(error.text), error.response),
             None => (None, None),
         };
@@ -143,7 +143,10 @@ impl<'a> CallEntry<'a> {
             attempts: attempts.count,
             reason: self.call.failure().unwrap_or_default(),
             error,
-            error_response: response.filter(|_| may_change),
+            error_response: response.map(|text| {
+                let state = queue.bramble.state();
+                queue.vault.mask(&state, &self.call.function, &text)
+            }),
             next_attempt_seconds: delay.map(|delay| delay.as_secs() + 1),
         }
     }

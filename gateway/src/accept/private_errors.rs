@@ -17,9 +17,10 @@ use tokio::time::timeout;
 
 use crate::{
     accept::confine,
+    body::read_start,
     caller::Caller,
     controllers::{Controllers, RESPONSE_TIMEOUT, leader_first},
-    count::recent_errors::{self, is_call_id},
+    count::recent_errors::is_call_id,
     headers::{CALL_ID, I18N, NODE, is_explained},
     path,
     responses::{self, BoxedResponse, RETRY_AFTER},
@@ -134,7 +135,7 @@ impl PrivateErrors {
         if !must_hide {
             return response;
         }
-        let body = recent_errors::read_start(std::mem::take(&mut response.body));
+        let body = read_start(std::mem::take(&mut response.body));
         let body = timeout(READ_TIMEOUT, body).await.unwrap_or_default();
         let call_id = request.get(CALL_ID).unwrap_or_default();
         let error = (response.status, &response.headers, &*body);

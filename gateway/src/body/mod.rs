@@ -21,6 +21,21 @@ use crate::{
     count::{activity::LocalCall, counters::Call},
 };
 
+/// The most of an error that is read. It is longer than what is stored, so that secrets are masked before the cut.
+const MAX_READ_BYTES: usize = 64 << 10;
+
+/// Reads an error's body, up to a limit or an interruption.
+pub(crate) async fn read_start(mut body: Body) -> Vec<u8> {
+    let mut start = Vec::new();
+    while start.len() < MAX_READ_BYTES
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        start.extend(frame.into_data().unwrap_or_default());
+    }
+    start.truncate(MAX_READ_BYTES);
+    start
+}
+
 /// A response body: a short message, or a replica's streamed data. The call is in flight as long as the body exists.
 /// Dropping the body finishes the call and discards any unread data.
 #[derive(Debug, Default)]

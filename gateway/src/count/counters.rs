@@ -25,7 +25,6 @@ use tokio::{
     time,
 };
 
-use crate::controllers::Status;
 use crate::count::{
     activity::ReplicaLoad,
     last_error::LastError,
@@ -33,6 +32,7 @@ use crate::count::{
     nested_call::NestedCall,
     recent_errors::RecentErrors,
 };
+use crate::status::Status;
 
 /// The status recorded when a client disconnects before the response, as in nginx.
 pub(crate) const CLIENT_DISCONNECTED: u16 = 499;

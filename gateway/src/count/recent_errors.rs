@@ -4,14 +4,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use http::{HeaderMap, Response, StatusCode};
-use http_body_util::BodyExt as _;
 use http1::{Headers, Name};
 use parking_lot::Mutex;
 
-use crate::{
-    body::Body,
-    headers::{FAILED, FUNCTION_ERROR, FUNCTION_ERROR_I18N, FUNCTION_ERROR_TYPE, I18N},
-};
+use crate::headers::{FAILED, FUNCTION_ERROR, FUNCTION_ERROR_I18N, FUNCTION_ERROR_TYPE, I18N};
 
 /// The path prefix at which a node gives controllers a hidden error. Append `FUNCTION/CALL-ID`. The response has the
 /// error's headers and text, or status 404.
@@ -29,25 +25,10 @@ const MAX_TEXT_BYTES: usize = 4 << 10;
 /// The memory that an error takes in addition to its id, headers and text.
 const OVERHEAD_BYTES: usize = 160;
 
-/// The most of an error that is read. It is longer than what is stored, so that secrets are masked before the cut.
-const MAX_READ_BYTES: usize = 64 << 10;
-
 /// Whether `id` can be used to look up a call.
 pub fn is_call_id(id: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     (1..=64).contains(&id.len()) && id.bytes().all(is_plain)
-}
-
-/// Reads an error's body, up to a limit or an interruption.
-pub(crate) async fn read_start(mut body: Body) -> Vec<u8> {
-    let mut start = Vec::new();
-    while start.len() < MAX_READ_BYTES
-        && let Some(Ok(frame)) = body.frame().await
-    {
-        start.extend(frame.into_data().unwrap_or_default());
-    }
-    start.truncate(MAX_READ_BYTES);
-    start
 }
 
 /// One function's hidden errors, oldest first. They disappear with the function.
@@ -97,14 +78,14 @@ impl RecentErrors {
     }
 
     /// Returns the response of the latest call with this `id`.
-    pub(crate) fn find(&self, id: &str) -> Option<Response<Body>> {
+    pub(crate) fn find(&self, id: &str) -> Option<Response<Bytes>> {
         let calls = self.0.lock();
         let call = calls.iter().rfind(|call| &*call.id == id)?;
         let mut headers = Headers::default();
         for (name, value) in &call.headers {
             headers.append(*name, value);
         }
-        let mut response = Response::new(Body::from(call.text.clone()));
+        let mut response = Response::new(call.text.clone());
         *response.headers_mut() = HeaderMap::from(headers);
         (response.headers_mut()).insert(CALL_ERROR_HEADER, call.status.as_u16().into());
         Some(response)

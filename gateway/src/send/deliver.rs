@@ -13,9 +13,9 @@ use tracing::debug;
 
 use crate::{
     attempts::Attempts,
-    body::Body,
+    body::{Body, read_start},
     connections::local::{HEAD_LIMIT, Local, LocalError},
-    count::{activity::LocalCall, recent_errors::read_start},
+    count::activity::LocalCall,
     delay::DELAY,
     headers::{self, I18N, REFUSED, TIMELINE},
     mask::{Mask, Masks},

@@ -16,12 +16,13 @@ use tokio::{
 };
 
 use crate::{
-    controllers::{Controllers, RESPONSE_TIMEOUT, Status},
+    controllers::{Controllers, RESPONSE_TIMEOUT},
     count::{
         counters::{Call, Demand},
         nested_call::NestedCall,
     },
     responses::{self, BoxedResponse},
+    status::Status,
     table::{Entry, shared::SharedTable},
     this_node::ThisNode,
     wake::backlog::Backlogs,

@@ -39,11 +39,10 @@ async fn make_busy(bramble: &Bramble, caller: &Replica) -> JoinHandle<FullRespon
 }
 
 /// Returns the text that the owner of `caller` would have received instead of `response`.
-async fn hidden_error(bramble: &Bramble, response: &FullResponse) -> String {
+fn hidden_error(bramble: &Bramble, response: &FullResponse) -> String {
     let path = format!("caller/{}", response.header("x-call-id"));
     let error = bramble.nodes[0].gateway.call_error(&path).unwrap();
-    let body = transport::read_body(error.into_body(), 4096).await.unwrap();
-    String::from_utf8_lossy(&body).into_owned()
+    String::from_utf8_lossy(error.body()).into_owned()
 }
 
 /// Calls `word` from the caller's address, and returns the whole response.
@@ -103,7 +102,7 @@ async fn nested_call_and_its_caller_both_learn_the_real_cause() {
         caller.release();
         let response = outer.await.unwrap();
         assert_eq!(response.status, 504);
-        let text = hidden_error(&bramble, &response).await;
+        let text = hidden_error(&bramble, &response);
         assert!(
             text.starts_with("handler.py, line 3: ") && text.contains("word, because Docker"),
             "{text}"
@@ -117,10 +116,7 @@ async fn timeout_without_nested_calls_is_unchanged() {
     let outer = make_busy(&bramble, &caller).await;
     caller.release();
     let response = outer.await.unwrap();
-    assert_eq!(
-        hidden_error(&bramble, &response).await,
-        "Check for an infinite loop."
-    );
+    assert_eq!(hidden_error(&bramble, &response), "Check for an infinite loop.");
 }
 
 #[tokio::test]

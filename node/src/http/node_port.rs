@@ -145,7 +145,7 @@ impl NodePort {
                 return Ok(empty(StatusCode::FORBIDDEN));
             }
             let error = self.gateway.call_error(call);
-            return Ok(error.unwrap_or_else(|| empty(StatusCode::NOT_FOUND)));
+            return Ok(error.map_or_else(|| empty(StatusCode::NOT_FOUND), |error| error.map(Body::from)));
         }
         if path == LOGS_PATH {
             return Ok(self.stream_logs(peer, request).await);

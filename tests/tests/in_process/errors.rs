@@ -17,7 +17,7 @@ const PASSWORD: &str = "purple rain";
 /// change `lab`, and Vic is a viewer.
 fn lab() -> Nodes {
     let mut nodes = running(2);
-    nodes.change(0, "POST", "/api/v1/namespaces", &json!({"name": "lab"}));
+    nodes.change(0, "POST", "/system/namespace/", &json!({"name": "lab"}));
     for user in [
         json!({"name": "zoe", "password": PASSWORD, "role": "deployer", "namespaces": ["lab"]}),
         json!({"name": "vic", "password": PASSWORD, "role": "viewer"}),
@@ -174,4 +174,28 @@ fn secret_is_masked_in_an_error_also_after_it_has_been_replaced() {
     wait_for_error(&mut nodes, "handler.py, line 3: there is nothing called `***`.");
     nodes.change(0, "PUT", "/system/secrets", &secret("nothing"));
     wait_for_error(&mut nodes, "handler.py, line 3: there is *** called `***`.");
+}
+
+#[test]
+fn viewer_sees_that_a_function_fails_but_not_why() {
+    let mut nodes = lab();
+    let subscription = json!({"annotations": {"bramble.events": "function.failing"}});
+    nodes.change(0, "PATCH", "/api/v1/functions/openfaas-fn/caller", &subscription);
+    let (zoe, vic, visitor) = (user(&nodes, "zoe"), user(&nodes, "vic"), nodes.visitor(0));
+    nodes.request_as(&visitor, "POST", "/async-function/hello.lab", &json!("raise"));
+    let event = nodes.wait("an event about the error", |nodes| {
+        fail(nodes, &visitor);
+        let mut received = nodes.received().into_iter();
+        received.find(|call| call.body.contains("function.failing"))
+    });
+    assert!(!event.body.contains("handler.py"), "{event:?}");
+    for path in [HELLO, "/api/v1/functions", "/api/v1/activity", "/api/v1/calls"] {
+        assert!(shows_cause(&nodes.get(&zoe, path)), "{path}");
+        let response = nodes.get(&vic, path);
+        assert!(
+            response.text().contains("hello") && !shows_cause(&response),
+            "{response:?}"
+        );
+    }
+    assert_eq!(nodes.get(&vic, HELLO).json()["failing"], true);
 }

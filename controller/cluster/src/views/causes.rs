@@ -4,7 +4,7 @@
 use api::{FunctionName, Message, message, v1};
 
 use super::sentences;
-use crate::{leader::memory::LeaderMemory, state::State};
+use crate::{leader::memory::LeaderMemory, queue::events::without_cause, state::State};
 
 /// The ids of the sentences of a status that any caller may see. They describe the bramble, and not the function.
 const FOR_CALLERS: [&str; 9] = [
@@ -30,15 +30,6 @@ const WITH_CAUSE: [&str; 7] = [
     "status.waiting-for-image",
 ];
 
-/// The phrases of the events that give a cause. Events are matched by text, because stored ones may have lost their id.
-const EVENTS_WITH_CAUSE: [&str; 5] = [
-    " are failing.",
-    " does not work, so ",
-    " failed on ",
-    " is waiting for its image: ",
-    " reported an error: ",
-];
-
 fn has_id(sentence: &Message, ids: &[&str]) -> bool {
     sentence.id().is_some_and(|id| ids.contains(&&*id.id))
 }
@@ -58,21 +49,9 @@ pub fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionN
     (!private.is_empty()).then(|| Message::join(" ", public.into_iter().chain([withheld()])))
 }
 
-/// Returns the text that replaces an event about `function`, if the event gives a cause.
-pub(crate) fn event_text(function: &str, text: &str) -> Option<Message> {
-    let has_cause = EVENTS_WITH_CAUSE.iter().any(|phrase| text.contains(phrase));
-    has_cause.then(|| {
-        message!(
-            "privacy.event-withheld",
-            "{function} has failed. Only users who can change it can see why.",
-            function
-        )
-    })
-}
-
 /// Returns `event` without a cause.
 pub fn event(event: v1::Event) -> v1::Event {
-    let text = (event.function.as_ref()).and_then(|function| event_text(function, &event.text));
+    let text = (event.function.as_ref()).and_then(|function| without_cause(function, &event.text));
     v1::Event {
         text: text.unwrap_or(event.text),
         ..event

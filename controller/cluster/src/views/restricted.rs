@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use api::{FunctionName, ToMessage, functions::openfaas::FunctionStatus, message, problems::ProblemKind, v1};
 
-use super::{event, function_summaries_where};
+use super::{causes, event, function_summaries_where};
 use crate::{
     access::visibility::{Audience, is_about_shared_problem, is_private_namespace},
     leader::memory::LeaderMemory,
@@ -25,6 +25,16 @@ const FEATURES_OF_NODES: [&str; 4] = ["clocks", "nodes", "problems", "updates"];
 /// or nothing if there is no such version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restricted<T>(Vec<(Audience, T)>);
+
+impl<T: PartialEq> Restricted<T> {
+    /// Shows `whole` to the owners of `function`, and `without_causes` to the others who may view the function.
+    fn of_function(state: &State, function: &FunctionName, whole: T, without_causes: T) -> Self {
+        let owners = Audience::Owners(function.namespace().to_owned());
+        let for_owners = (whole != without_causes).then_some((owners, whole));
+        let for_viewers = (Audience::of_details(state, function), without_causes);
+        Self(for_owners.into_iter().chain([for_viewers]).collect())
+    }
+}
 
 impl<T> Restricted<T> {
     /// Returns the version that `user` may see.
@@ -58,8 +68,10 @@ pub fn functions(
 ) -> Vec<Restricted<v1::FunctionSummary>> {
     let restrict = |(name, summary): (&FunctionName, v1::FunctionSummary)| {
         let outline = Audience::of_name(state, name).map(|audience| (audience, outline(&summary)));
-        let whole = (Audience::of_details(state, name), summary);
-        Restricted([whole].into_iter().chain(outline).collect())
+        let without_causes = causes::summary(summary.clone());
+        let mut versions = Restricted::of_function(state, name, summary, without_causes);
+        versions.0.extend(outline);
+        versions
     };
     let summaries = function_summaries_where(state, memory, wanted);
     summaries.into_iter().map(restrict).collect()
@@ -115,7 +127,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
     let restrict = |stored: &Event| {
         let shown = event(state, stored);
         let audience = match &stored.function {
-            Some(name) => Audience::of_details(state, name),
+            Some(name) => return Restricted::of_function(state, name, shown.clone(), causes::event(shown)),
             None if feature(stored) == Some("problems")
                 && stored.node.is_none()
                 && !is_about_shared_problem(&stored.text) =>

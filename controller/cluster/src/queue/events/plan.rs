@@ -122,7 +122,7 @@ pub fn plan(state: &State, guard: &LoopGuard) -> Vec<Batch> {
                 event = event.kind.name()
             ));
         }
-        let body = serde_json::to_vec(&event.body(state)).expect("an event contains only text");
+        let body = serde_json::to_vec(&event.body(state, function)).expect("an event contains only text");
         let (namespace, size) = (function.namespace(), HEADER_BYTES + body.len() as u64);
         calls
             .check(namespace, 1)

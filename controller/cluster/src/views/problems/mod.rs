@@ -12,7 +12,7 @@ mod workloads;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use api::{
-    Message, NodeVitals, Timestamp,
+    FunctionName, Message, NodeVitals, Timestamp,
     problems::{ListedProblem, ProblemKind, ProblemList},
 };
 
@@ -20,7 +20,7 @@ pub(super) use nodes::node_warnings;
 
 use crate::{
     access::permissions::{Permission, allows},
-    access::visibility::{is_limited, is_shared_problem, may_view_function},
+    access::visibility::{is_limited, is_shared_problem, manages_namespace, may_view_function},
     leader::memory::{LeaderMemory, RECENT_BOOT_S},
     problems::{Onset, Problem, Survey, Tracker},
     state::State,
@@ -147,8 +147,13 @@ pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
         } else {
             &mut list.problems
         };
+        let mut details = problem.details.clone();
+        let is_foreign = |name: &FunctionName| !manages_namespace(state, user, name.namespace());
+        if problem.function.as_ref().is_some_and(is_foreign) {
+            details.text = super::causes::withheld();
+        }
         section.push(ListedProblem {
-            details: problem.details.clone(),
+            details,
             since: recorded
                 .open
                 .get(&problem.key)
