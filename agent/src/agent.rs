@@ -400,7 +400,7 @@ impl Agent {
                 self.run_with(engine, stop).await;
             }
             EngineConfig::Fake(engine) => {
-                let engine = engine.clone();
+                let engine = engine.clone().with_tails(self.sync_outputs.tails.clone());
                 self.run_with(engine, stop).await;
             }
         }

@@ -18,6 +18,7 @@ use crate::engine::{
     CallerIdentity, Engine, EngineError, EngineFacts, ExitInfo, LogSelection, Measured, ObservedReplica,
     OutputLine, Progress, State, Step, Upstream, egress,
 };
+use crate::logs::{Origin, Tails};
 
 /// Simulates replicas in memory.
 #[derive(Clone, Debug, Default)]
@@ -143,6 +144,7 @@ pub struct SharedFakeEngine(Arc<Inner>);
 struct Inner {
     engine: Mutex<FakeEngine>,
     unreachable: Mutex<bool>,
+    tails: Mutex<Tails>,
     changed: Notify,
 }
 
@@ -153,6 +155,13 @@ impl SharedFakeEngine {
             engine: Mutex::new(engine),
             ..Inner::default()
         }))
+    }
+
+    /// Copies the output of replicas into `tails`. A replica that has the variable `print` prints its value as it starts.
+    #[must_use]
+    pub fn with_tails(self, tails: Tails) -> Self {
+        *self.0.tails.lock() = tails;
+        self
     }
 
     /// Locks the engine.
@@ -200,6 +209,16 @@ impl Engine for SharedFakeEngine {
 
     async fn run(&self, step: &Step, _progress: &Progress) -> Result<(), EngineError> {
         self.lock_if_reachable()?.run(step);
+        if let Step::Start { replica, desired, .. } = step
+            && let Some(text) = desired.spec.env.get("print")
+        {
+            let origin = Origin {
+                replica: *replica,
+                version: desired.version,
+            };
+            let writer = self.0.tails.lock().writer(&desired.spec.name, origin);
+            writer.write(jiff::Timestamp::now(), &format!("printed {text}"));
+        }
         self.0.changed.notify_one();
         Ok(())
     }
