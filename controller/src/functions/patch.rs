@@ -61,6 +61,8 @@ async fn change(
         if base.has_dormant_schedule() && !patch.changes_schedule() {
             spec.standalone_schedule = false;
         }
+        // A teacher who changes another setting does not hand out the image.
+        spec.registry_only = base.registry_only && spec.image == base.image;
         spec.pin_changes(&base, &patch);
         let spec = Arc::new(spec);
         let action = FunctionAction::PutFunction {

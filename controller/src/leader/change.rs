@@ -12,7 +12,7 @@ use cluster::{
     AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, ProtectionAction, QueueAction,
     Refusal, State,
     access::permissions,
-    functions::fallback::keep_fallback,
+    functions::{fallback::keep_fallback, images::limit_deployment},
     leader::replaced_files::keep_replaced,
     state::versions::{Release, controllers_before, controllers_without},
     tasks::handouts,
@@ -35,7 +35,7 @@ impl Bramble {
     pub(crate) async fn try_change(
         &self,
         user: &str,
-        action: Action,
+        mut action: Action,
     ) -> Result<Result<Revision, Refusal>, ApiError> {
         let action = {
             let state = self.state();
@@ -45,6 +45,8 @@ impl Bramble {
             ) = &action
             {
                 state.check_grants(user, spec).map_err(ApiError::bad_request)?;
+                limit_deployment(&state, &self.memory().reports, user, &mut action)
+                    .map_err(ApiError::forbidden)?;
             }
             let action = state.retaining_rules(action, |release| self.all_controllers_have(release));
             state.adjust_for_quota(action)

@@ -10,6 +10,7 @@
 
 pub(crate) mod apply;
 mod building;
+mod limits;
 mod list;
 pub mod repairs;
 #[cfg(test)]
@@ -37,6 +38,7 @@ use crate::{
 };
 
 pub use building::{PlannedBuild, builders, built};
+pub use limits::{check_origin, limit_deployment, resolve};
 pub use list::{copies, list, list_for};
 
 /// The result of resolving an image name without contacting a registry.
@@ -76,6 +78,12 @@ fn node_images<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item
     })
 }
 
+/// Whether some nodes that are up have not reported their images yet.
+fn awaits_reports(state: &State, reports: &Reports) -> bool {
+    let mut nodes = state.nodes().iter();
+    nodes.any(|(id, node)| node.phase == NodePhase::Up && reports.held(*id).is_none())
+}
+
 /// Resolves the name `image` from the current state and node reports, without contacting a registry.
 pub fn resolve_name(state: &State, reports: &Reports, image: &str, now: Timestamp) -> Resolution {
     let reference: Reference = match image.parse() {
@@ -83,13 +91,7 @@ pub fn resolve_name(state: &State, reports: &Reports, image: &str, now: Timestam
         Err(error) => return Resolution::NotFound(error.message()),
     };
     let name = reference.to_string();
-    let up = || {
-        state
-            .nodes()
-            .iter()
-            .filter(|(_, node)| node.phase == NodePhase::Up)
-    };
-    let early = up().any(|(id, _)| reports.held(*id).is_none());
+    let early = awaits_reports(state, reports);
     let matching: Vec<NodeImage<'_>> = node_images(state, reports)
         .filter(|found| matches_reference(found.image, &reference))
         .collect();

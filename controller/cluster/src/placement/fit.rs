@@ -24,10 +24,10 @@ use api::{
 
 use crate::{
     Action, Command, FunctionAction, PlacementAction, Refusal, State,
-    access::permissions,
-    access::visibility::{Private, may_view_namespace},
+    access::permissions::{self, Permission::ChangeFunctions},
+    access::visibility::may_view_namespace,
     functions::{
-        images::{Resolution, resolve_name},
+        images::{Resolution, limit_deployment, resolve_name},
         secrets::SecretName,
         source,
     },
@@ -87,8 +87,10 @@ impl Trial<'_> {
         if self.state.namespace(namespace).is_none() {
             return with_problem(fit, &Refusal::NoSuchNamespace(namespace.to_owned()));
         }
-        if !may_view_namespace(self.before, self.user, namespace) {
-            return with_problem(fit, &Private);
+        if !may_view_namespace(self.before, self.user, namespace)
+            && let Err(denied) = permissions::allows(self.before, self.user, ChangeFunctions, Some(namespace))
+        {
+            return with_problem(fit, &denied);
         }
         let replaces = fit.name == NameIs::Taken && !self.question.new;
         if replaces && let Some(room) = self.as_deployed(submitted) {
@@ -156,12 +158,13 @@ impl Trial<'_> {
     }
 
     fn deploy(&mut self, spec: &Arc<FunctionSpec>) -> Result<(), Message> {
-        let action = Action::Function(FunctionAction::PutFunction {
+        let mut action = Action::Function(FunctionAction::PutFunction {
             spec: Arc::clone(spec),
             expect: Expect::Any,
         });
         permissions::check(&self.state, self.user, &action).map_err(|denied| denied.message())?;
         self.state.check_grants(self.user, spec)?;
+        limit_deployment(&self.state, self.reports, self.user, &mut action)?;
         let replicas = self.state.replicas_when_deployed(spec);
         if self.state.quota_violation(spec, replicas).is_some()
             && self.state.lasting_quota_violation(spec, replicas).is_none()

@@ -192,6 +192,7 @@ const NEW: &[&str] = &[
     "command-problems-record",
     "command-problems-restore",
     "command-problems-unmute",
+    "command-put-function-registry-only",
     "command-put-function-schedule",
     "command-protection-function",
     "command-protection-namespace",

@@ -6,14 +6,14 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
-    FunctionName, Message,
+    FunctionName, FunctionSpec, Message,
     backoff::Backoff,
     functions::images::{ImageFacts, Reference},
     message,
 };
 use cluster::{
     Action, FunctionAction, State,
-    functions::images::{Resolution, fact_updates, from_registries, resolve_name},
+    functions::images::{Resolution, check_origin, fact_updates, from_registries, resolve, resolve_name},
 };
 use outbound::registry::{RegistryError, look_up};
 use tokio::{task::JoinSet, time::Instant};
@@ -159,19 +159,19 @@ impl Resolver<'_> {
         }
         let now = Instant::now();
         let settled = now.duration_since(*self.leader_since.get_or_insert(now)) >= SETTLE_TIME;
-        let unresolved: BTreeMap<FunctionVersion, &str> = state
+        let unresolved: BTreeMap<FunctionVersion, &FunctionSpec> = state
             .functions()
             .iter()
             .filter(|(_, function)| function.version >= self.resolved_below && function.lacks_image())
-            .map(|(name, function)| ((name.clone(), function.version), function.spec.image.as_str()))
+            .map(|(name, function)| ((name.clone(), function.version), &*function.spec))
             .collect();
         let oldest = unresolved.keys().map(|(_, version)| *version).min();
         self.resolved_below = oldest.unwrap_or(state.revision().0);
         self.attempts.retain(|target, _| unresolved.contains_key(target));
         let mut actions = self.pinned_image_updates(state);
-        for (target, image) in unresolved {
+        for (target, spec) in unresolved {
             let at = self.bramble.clock.wall();
-            let found = resolve_name(state, &self.bramble.memory().reports, image, at);
+            let found = resolve(state, &self.bramble.memory().reports, spec, at);
             match found {
                 Resolution::Found(facts) => actions.extend(pin(state, &target, facts)),
                 Resolution::NotFound(problem) => {
@@ -253,9 +253,25 @@ impl Resolver<'_> {
             attempt.next = Some(Instant::now() + pause(attempt.count - 1, result.as_ref().err()));
         }
         let at = self.bramble.clock.wall();
-        let facts = result_or_fallback(&reference, result, fallback)
-            .unwrap_or_else(|problem| ImageFacts::not_found(problem, at));
         let state = self.bramble.state();
+        let function = state.function(&target.0);
+        let is_registry_only = function.is_some_and(|function| function.spec.registry_only);
+        let found = match result {
+            // The usual advice is to push the image, which a limited user cannot do.
+            Err(error) if is_registry_only && fallback.is_none() => Err(message!(
+                "images.registry-only",
+                "{reference} cannot be pulled: {error}; check its name and the credentials in the secret {secret}, or ask an admin to deploy it in this namespace",
+                reference,
+                error,
+                secret = credentials::SECRET
+            )),
+            Ok(facts) if is_registry_only => {
+                let checked = check_origin(&state, &self.bramble.memory().reports, &reference, &facts);
+                checked.and_then(|()| result_or_fallback(&reference, Ok(facts), None))
+            }
+            result => result_or_fallback(&reference, result, fallback),
+        };
+        let facts = found.unwrap_or_else(|problem| ImageFacts::not_found(problem, at));
         if let Some(action) = pin(&state, &target, facts) {
             self.bramble.propose_and_log(action).await;
         }

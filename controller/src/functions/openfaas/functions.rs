@@ -8,6 +8,7 @@ use api::{
         openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
         spec::SpecError,
     },
+    ids::DEFAULT_NAMESPACE,
     message,
     protection::StrayRule,
     v1,
@@ -22,7 +23,7 @@ use cluster::{
     Action, FunctionAction, ProtectionAction,
     access::{
         permissions::Permission::{ChangeFunctions, ViewFunctions},
-        visibility::{Private, may_view_function, may_view_listed},
+        visibility::{Audience, Private, may_view_function},
     },
     functions::{secrets::SecretName, source},
     state::{command::Expect, versions::Release},
@@ -33,7 +34,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{NamespaceQuery, existing_name, namespace, no_such_function};
+use super::{NamespaceQuery, existing_name, namespace, no_such_function, viewed_namespace};
 use crate::{
     functions::{Functions, images::fresh::refresh_images},
     http::{Allow, ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
@@ -88,13 +89,30 @@ async fn list(
     Extension(signed_in): Extension<SignedIn>,
     Query(query): NamespaceParam,
 ) -> Result<Json<Vec<FunctionStatus>>, ApiError> {
-    let namespace = namespace(&bramble, &signed_in.user, "", &query.namespace)?;
+    let user = &signed_in.user;
+    // Every user may learn the names in the default namespace.
+    let namespace = match query.namespace.as_str() {
+        "" | DEFAULT_NAMESPACE => DEFAULT_NAMESPACE,
+        other => viewed_namespace(&bramble, user, other)?,
+    };
     let state = bramble.displayed_state();
-    let memory = bramble.memory();
-    let mut statuses = views::function_statuses(&state, &memory, namespace);
-    statuses
-        .retain(|status| may_view_listed(&state, &signed_in.user, &format!("{}.{namespace}", status.name)));
-    Ok(Json(statuses.into_iter().map(labelled).collect()))
+    let visible = |status: FunctionStatus| {
+        let name = FunctionName::new(&status.name, namespace).ok()?;
+        if may_view_function(&state, user, &name) {
+            return Some(status);
+        }
+        Audience::of_name(&state, &name)?
+            .includes(&state, user)
+            .then(|| FunctionStatus {
+                name: status.name,
+                namespace: status.namespace,
+                ..FunctionStatus::default()
+            })
+    };
+    let statuses = views::function_statuses(&state, &bramble.memory(), namespace);
+    Ok(Json(
+        statuses.into_iter().filter_map(visible).map(labelled).collect(),
+    ))
 }
 
 /// The query parameter that requests a function's resource usage.
@@ -112,7 +130,7 @@ async fn status(
     Query(query): NamespaceParam,
     Query(UsageQuery { usage }): Query<UsageQuery>,
 ) -> Result<Json<FunctionStatus>, ApiError> {
-    let namespace = namespace(&bramble, &signed_in.user, "", &query.namespace)?;
+    let namespace = viewed_namespace(&bramble, &signed_in.user, &query.namespace)?;
     let full_name = existing_name(&name, namespace)?;
     let state = bramble.displayed_state();
     if !may_view_function(&state, &signed_in.user, &full_name) {

@@ -64,9 +64,7 @@ pub(crate) fn namespace<'a>(
             )));
         }
     };
-    if namespace != DEFAULT_NAMESPACE && !may_view_namespace(&bramble.state(), user, namespace) {
-        allows(&bramble.state(), user, ChangeFunctions, Some(namespace))?;
-    }
+    allows(&bramble.state(), user, ChangeFunctions, Some(namespace))?;
     existing_namespace(bramble, namespace)
 }
 

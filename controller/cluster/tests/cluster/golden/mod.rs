@@ -17,6 +17,7 @@ mod events;
 mod exclusions;
 mod fallback;
 mod found_copies;
+mod images;
 mod mqtt_grants;
 mod packages;
 mod people;
