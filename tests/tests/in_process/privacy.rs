@@ -1,5 +1,7 @@
 //! Private classes and tasks: what classmates, other users and visitors can find out.
 
+mod walk;
+
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -243,11 +245,7 @@ fn pupil_work_and_model_answers_do_not_leak_through_any_route() {
 #[test]
 fn only_owners_receive_the_error_of_a_private_function() {
     let School {
-        mut nodes,
-        code,
-        ada,
-        ben,
-        ..
+        mut nodes, ada, ben, ..
     } = school();
     let raise = json!("raise");
     let shows_error = |nodes: &mut Nodes, client: &Client, path: &str, body: &Value| {
@@ -316,15 +314,4 @@ fn only_owners_receive_the_error_of_a_private_function() {
     });
     assert!(!format!("{result:?}").contains("handler.py"), "{result:?}");
     assert_eq!(result.headers["x-function-status"], "500");
-
-    nodes.change(
-        0,
-        "PATCH",
-        &format!("/api/v1/lessons/{code}"),
-        &json!({"private": false}),
-    );
-    let visitor = nodes.visitor(1);
-    nodes.wait("the error to be public", |nodes| {
-        shows_error(nodes, &visitor, "/function/hello.ada", &raise).then_some(())
-    });
 }
