@@ -17,7 +17,10 @@ export async function showCallError(place, fn, path) {
   const call = h("p", { class: "faint" }, t("function.call_id", { id }));
   try {
     const { status, headers, text } = await (await send("GET", `${path}/errors/${encodeURIComponent(id)}`)).json();
-    const head = { status, headers: new Headers(Object.entries(headers).filter(([, value]) => /^[ -ÿ]*$/.test(value))) };
+    const head = {
+      status,
+      headers: new Headers(Object.entries(headers).filter(([, value]) => /^[ -ÿ]*$/.test(value))),
+    };
     const failure = (await failureOf(head, new Blob([text]))) ?? { title: t("answer.failed"), text };
     place.replaceChildren(h("h2", null, failureHeading(failure, fn)), failureView(failure, fn), call);
   } catch (error) {
