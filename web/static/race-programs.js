@@ -74,6 +74,8 @@ async function deploy({ name: base, source, envVars }) {
       await send("POST", "/system/functions", { service: name, namespace, source, envVars, labels: { "com.openfaas.scale.zero": "true" } });
       return { name, namespace };
     }
+    // A pupil gets only the name of the teacher's copy, and can still race it.
+    if (!existing.image) return { name, namespace };
     if (!RUNTIMES.test(existing.image)) continue;
     const { files } = await get(`/api/v1/functions/${namespace}/${name}/source`);
     if (files["handler.py"] === source.files["handler.py"]) return { name, namespace };

@@ -123,8 +123,7 @@ pub struct FunctionSummary {
     /// The pupil who owns the function, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
-    /// Whether this is a classmate's function in a private class. If so, only its name, namespace, pupil and creation
-    /// time are filled in.
+    /// Whether the user may only call this function. If so, only its name, namespace and pupil are filled in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
     /// Whether the source code appears to use `bramble.map`. Omitted for an image.

@@ -140,13 +140,13 @@ fn memory_holders_omit_private_and_unloaded_functions() {
         ("echo.openfaas-fn", MemoryPart::Reserved),
         ("env.ada", MemoryPart::Busy),
     ];
-    for (user, visible) in [("teacher", 2), ("ada", 2), ("ben", 1)] {
+    for (user, first) in [("teacher", 0), ("ada", 1), ("ben", 2)] {
         let holders = views::memory_holders(&world.state, &memory, pi(1), user);
         let shown: Vec<_> = holders
             .iter()
             .map(|holder| (holder.name.as_str(), holder.part))
             .collect();
-        assert_eq!(shown, all[..visible], "{user}");
+        assert_eq!(shown, all[first..], "{user}");
     }
 }
 
