@@ -93,6 +93,13 @@ pub struct Apps {
 }
 
 impl Apps {
+    /// Counts the apps, apart from those whose restore has not finished.
+    pub(crate) fn count_complete(&self) -> usize {
+        self.iter()
+            .filter(|(_, app)| app.content != Content::Restoring)
+            .count()
+    }
+
     /// Whether this bramble has ever had an app.
     pub fn have_existed(&self) -> bool {
         self.have_existed

@@ -4,7 +4,7 @@ use api::{Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Item, items};
-use crate::{apps::Content, settings::SavedSetting, state::State};
+use crate::{settings::SavedSetting, state::State};
 
 /// The progress of the restore into a new bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub fn is_fresh(state: &State) -> bool {
     // A careful owner requires HTTPS before they send a passphrase.
     items.retain(|item| !matches!(item, Item::Setting(SavedSetting::HttpsOnly(_))));
     matches!(&items[..], [] | [Item::User { .. }])
-        && state.complete_apps() == 0
+        && state.apps().count_complete() == 0
         && state.restoration != Some(Restoration::Over)
 }
 
@@ -35,11 +35,6 @@ impl State {
     /// The progress of the restore into this bramble when it was new, if there has been one.
     pub fn restoration(&self) -> Option<Restoration> {
         self.restoration
-    }
-
-    fn complete_apps(&self) -> usize {
-        let apps = self.apps().iter();
-        apps.filter(|(_, app)| app.content != Content::Restoring).count()
     }
 
     /// Counts the items that a user can remove, provided that a restore is unfinished.
@@ -50,7 +45,7 @@ impl State {
                 + self.namespaces.len()
                 + self.functions.len()
                 + self.secrets.len()
-                + self.complete_apps()
+                + self.apps().count_complete()
         })
     }
 
