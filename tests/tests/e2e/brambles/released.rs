@@ -115,7 +115,17 @@ fn assert_contents_of_0_6_work(demo: &Demo) {
     let zoe = visitor.clone().signed_in("zoe", "zoe-password-1");
     assert_eq!(zoe.get("/api/v1/session").json()["user"], "zoe");
     let pupil = json!({"code": "purple-ostrich", "name": "Zoë", "again": true});
-    let joined = visitor.post_json("/api/v1/join", &pupil);
+    // The class has become private, so the teacher approves her device.
+    let (admin, class) = (demo.client(), "/api/v1/lessons/purple-ostrich");
+    demo.wait("the class to be private", || {
+        (admin.get(class).json()["private"] == true).then_some(())
+    });
+    let waiting = visitor.post_json("/api/v1/join", &pupil);
+    assert_eq!(waiting.status, 202, "{}", waiting.text());
+    let approval = json!({"ids": [admin.get(&format!("{class}/requests")).json()[0]["id"]]});
+    change(&admin, "POST", &format!("{class}/requests/approve"), &approval);
+    let device = waiting.header("set-cookie").split(';').next().unwrap();
+    let joined = visitor.with("cookie", device).post_json("/api/v1/join", &pupil);
     assert_eq!(joined.json()["namespace"], "zoe-2", "{}", joined.text());
 }
 
