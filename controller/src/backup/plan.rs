@@ -12,7 +12,7 @@ use cluster::{
     State,
     apps::backup::is_lost,
     backup::{
-        DisplacedPupils, Item, Restoration, already_exists, is_fresh,
+        DisplacedPupils, Item, Restoration, already_exists, is_fresh, may_have_been_emptied_since,
         selection::{ALL, Contents, suggest},
     },
     settings::SavedSetting,
@@ -124,7 +124,11 @@ impl Backups {
             at: about.at,
         };
         // The bramble that made the backup is not new, even if everything has been removed from it.
-        let is_origin = about.origin.is_some() && about.origin == origin(&state);
+        let is_origin = if about.origin.is_some() {
+            about.origin == origin(&state)
+        } else {
+            may_have_been_emptied_since(&state, about.revision)
+        };
         let is_resumed = request.is_everything() && state.restoration() == Some(restoration);
         let is_new = is_resumed || (!is_origin && is_fresh(&state));
 

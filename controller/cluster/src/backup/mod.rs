@@ -25,7 +25,7 @@ pub use action::BackupAction;
 pub use exclusions::Exclusions;
 pub use item::{Item, SavedFunction};
 pub use pupils::DisplacedPupils;
-pub use restoration::{Restoration, is_fresh};
+pub use restoration::{Restoration, is_fresh, may_have_been_emptied_since};
 
 use crate::{
     access::namespaces::Namespace,

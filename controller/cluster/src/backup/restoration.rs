@@ -4,7 +4,13 @@ use api::{Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Item, items};
-use crate::{settings::SavedSetting, state::State};
+use crate::{
+    settings::SavedSetting,
+    state::{
+        State,
+        activity::{Event, MAX_EVENTS},
+    },
+};
 
 /// The progress of the restore into a new bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +35,17 @@ pub fn is_fresh(state: &State) -> bool {
     matches!(&items[..], [] | [Item::User { .. }])
         && state.apps().count_complete() == 0
         && state.restoration != Some(Restoration::Over)
+}
+
+/// Whether the bramble may have made a backup at `revision`, and then been emptied. A backup from before 0.11 does not
+/// identify its bramble, so this looks for a removal in the activity list, which may also have overflowed.
+pub fn may_have_been_emptied_since(state: &State, revision: Revision) -> bool {
+    // Events from earlier releases have no message ids.
+    let is_removal = |event: &Event| {
+        let mut verbs = [" was removed", " were removed", " was deleted"].into_iter();
+        event.node.is_none() && verbs.any(|verb| event.text.as_str().contains(verb))
+    };
+    state.revision() >= revision && (state.activity.len() >= MAX_EVENTS || state.activity().any(is_removal))
 }
 
 impl State {

@@ -279,3 +279,14 @@ fn a_restore_can_be_resumed_only_until_something_is_removed() {
             .state
     ));
 }
+
+#[test]
+fn an_emptied_bramble_may_have_made_only_a_backup_that_is_not_ahead_of_it() {
+    let new = bramble().does(admin("hash"));
+    assert!(!may_have_been_emptied_since(&new.state, Revision(0)));
+    let used = new.deployed("dice");
+    let revision = used.state.revision();
+    let emptied = used.does(FunctionAction::RemoveFunction { name: name("dice") });
+    assert!(may_have_been_emptied_since(&emptied.state, revision));
+    assert!(!may_have_been_emptied_since(&emptied.state, Revision(1 << 40)));
+}

@@ -119,7 +119,6 @@ fn a_bramble_in_use_gets_back_only_what_its_owner_selects() {
 
 /// Returns a backup that takes many commands to restore, and ends with the admin `zoe`.
 fn long_backup() -> Bytes {
-    let about = json!({"about": {"bramble": "shed", "at": 1_795_228_830_000_u64, "revision": 42}});
     let namespaces = (0..20).map(|number| {
         let namespace = cluster::access::namespaces::Namespace {
             annotations: [("filler".to_owned(), "x".repeat(140_000))].into(),
@@ -127,13 +126,31 @@ fn long_backup() -> Bytes {
         };
         json!({"item": {"namespace": {"name": format!("room-{number}"), "namespace": namespace}}})
     });
+    old_backup(42, namespaces)
+}
+
+/// Returns a backup as release 0.10 makes it, with these `records` and then the admin `zoe`.
+fn old_backup(revision: u64, records: impl IntoIterator<Item = Value>) -> Bytes {
+    let about = json!({"about": {"bramble": "shed", "at": 1_795_228_830_000_u64, "revision": revision}});
     let zoe = json!({"password_hash": password::hash(OLD_PASSWORD).unwrap(), "role": "admin"});
     let zoe = json!({"item": {"user": {"name": "zoe", "user": zoe}}});
-    let records = [about].into_iter().chain(namespaces).chain([zoe]);
+    let records = [about].into_iter().chain(records).chain([zoe]);
     let lines = String::from_iter(records.map(|body| json!({"v": 1, "body": body}).to_string() + "\n"));
     let salt = [1; 16];
     let key = password::key(PASSPHRASE, &salt).unwrap();
     controller::fuzz::seal_backup_with(salt, key, lines.as_bytes()).into()
+}
+
+#[test]
+fn an_emptied_bramble_is_not_new_for_a_backup_that_does_not_name_its_origin() {
+    let (nodes, file) = (&mut running(1), old_backup(1, []));
+    let zoe = json!({"name": "zoe", "password": OLD_PASSWORD, "role": "admin"});
+    nodes.change(0, "POST", "/api/v1/users", &zoe);
+    nodes.change(0, "DELETE", "/api/v1/users/zoe", &Value::Null);
+
+    assert_eq!(restore(nodes, file.clone(), PASSPHRASE, true).0, 409);
+    assert_eq!(restore_part(nodes, file, "all").0, 200);
+    assert_eq!(status_as(nodes, "zoe", OLD_PASSWORD), 401);
 }
 
 #[test]
