@@ -316,6 +316,32 @@ fn code_that_starting_again_replaced_outlasts_the_history() {
 }
 
 #[test]
+fn starting_again_in_another_language_keeps_the_rules_of_the_copy() {
+    let mut nodes = running(1);
+    write_task(&mut nodes, CHECKS);
+    let (code, class) = create_class(&mut nodes);
+    let (ada, copy) = join(&mut nodes, &code, "Ada");
+    hand_out(&mut nodes, &class);
+    let own = json!({
+        "service": "greet",
+        "namespace": "ada",
+        "annotations": {"bramble.auth": "required"},
+        "source": {"runtime": "python", "files": {"handler.py": "mine"}},
+    });
+    let deployed = nodes.request_as(&ada, "PUT", "/system/functions", &own);
+    assert!(deployed.status.is_success(), "{}", deployed.text());
+    let source = json!({"runtime": "shell", "files": {"handler.sh": "echo"}});
+    let task = json!({"service": "greet", "annotations": {"bramble.task": "true"}, "source": source});
+    nodes.change(0, "PUT", "/system/functions", &task);
+
+    let reset = nodes.request_as(&ada, "POST", &format!("{copy}/task/reset"), NONE);
+    assert_eq!(reset.status, 204, "{}", reset.text());
+    let function = nodes.request(0, "GET", "/system/function/greet?namespace=ada", NONE);
+    assert_eq!(function.json()["annotations"]["bramble.auth"], "required");
+    node::traces::forget_secrets(node_id(&mut nodes));
+}
+
+#[test]
 fn a_program_with_a_tasks_name_is_renamed_with_its_files_and_data() {
     let mut nodes = running(1);
     write_task(&mut nodes, CHECKS);

@@ -120,8 +120,10 @@ async fn reset(
                 .change_files(user, &copy, Vec::new(), |planner| planner.set_code_aside())
                 .await?;
         }
+        let mut spec = state.copy_spec(task, pupil);
+        bramble.state().keep_rules(Arc::make_mut(&mut spec));
         let deploy = FunctionAction::DeploySource {
-            spec: state.copy_spec(task, pupil),
+            spec,
             source: Arc::clone(&starter.source),
             expect: Expect::Present,
         };
