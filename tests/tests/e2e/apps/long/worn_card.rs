@@ -53,9 +53,16 @@ fn activity(bramble: &Bramble) -> String {
     bramble.send("GET", "/api/v1/activity", &Value::Null).text()
 }
 
-/// Checks that the app waits for an admin, and then runs with the files that could be read.
-fn accept_losses(rack: &Rack, operator: &Operator, name: &str) {
-    rack.wait_for_status(name, "failing");
+fn wait_for_losses(rack: &Rack, name: &str, status: &str) {
+    rack.wait_for_status(name, status);
+    rack.wait("the losses to be reported", || {
+        rack.app(name)["losses"].is_object()
+    });
+}
+
+/// Checks that the app waits for an admin with this `status`, and then runs with the files that could be read.
+fn accept_losses(rack: &Rack, operator: &Operator, name: &str, status: &str) {
+    wait_for_losses(rack, name, status);
     names_losses(operator, &format!("app start {name}"));
     assert_eq!(rack.containers(name), []);
     operator.succeeds(&format!("app start {name} --yes"));
@@ -100,7 +107,7 @@ fn backup_and_download_save_the_readable_files_and_name_the_others() {
         "{restored:?}"
     );
     rack.power_cycle(0);
-    accept_losses(&rack, &operator, "rescued");
+    accept_losses(&rack, &operator, "rescued", "stopped");
     operator.succeeds("app stop rescued");
     operator.succeeds("app start rescued");
 }
@@ -168,7 +175,7 @@ fn incomplete_copies_displace_neither_the_standby_copy_nor_the_source_of_a_move(
         copies.contains("Source of an incomplete move") && copies.contains("Former standby copy"),
         "{copies}"
     );
-    accept_losses(&rack, &operator, "files");
+    accept_losses(&rack, &operator, "files", "failing");
     assert!(
         before
             .iter()
@@ -227,7 +234,7 @@ fn unreadable_volume_does_not_keep_the_others_from_being_saved() {
         "{result:?}"
     );
     operator.succeeds("restore all.bramble --app two --as again --passphrase-file passphrase");
-    rack.wait_for_status("again", "failing");
+    wait_for_losses(&rack, "again", "stopped");
     operator.succeeds("app start again --yes");
     assert_eq!(rack.exec("again", "cat /data/note; ls /cache"), "kept");
 }
