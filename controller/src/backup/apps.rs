@@ -239,6 +239,11 @@ impl Backups {
             let path = format!("apps/{name}/compose.yaml");
             out.write(&archive::file(&path, project.compose.as_bytes(), 0o600, at))
                 .await?;
+            for file in &project.overrides {
+                let path = format!("apps/{name}/overrides/{}", file.name);
+                out.write(&archive::file(&path, file.compose.as_bytes(), 0o600, at))
+                    .await?;
+            }
             for (path, file) in &project.files {
                 let path = format!("apps/{name}/files/{path}");
                 let mode = if file.executable { 0o700 } else { 0o600 };
