@@ -6,6 +6,7 @@ use api::{
     Message,
     apps::{MAX_OVERRIDES, MAX_PORTS, MAX_PROJECT_BYTES, MAX_SERVICES, Model},
     message,
+    v1::Verdict,
 };
 
 use crate::{
@@ -19,6 +20,14 @@ use crate::{
 
 /// The variable that names an app. It takes precedence over the name in the file.
 pub const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
+
+/// The variable that lists a folder's Compose files.
+pub const FILE_VARIABLE: &str = "COMPOSE_FILE";
+
+/// Returns the paths in a value of [`FILE_VARIABLE`].
+pub fn listed_files(list: &str) -> impl Iterator<Item = &str> {
+    list.split([':', ';']).filter(|path| !path.is_empty())
+}
 
 pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
     let root = document(reader, name)?;
@@ -55,6 +64,15 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
             .services
             .entry(name)
             .and_modify(|service| _ = service.aliases.insert(alias));
+    }
+    // A service that shares the network of an internal one must not publish that one's ports either.
+    for name in model.internal_services() {
+        if let Some(service) = model.services.get_mut(&name)
+            && !std::mem::take(&mut service.ports).is_empty()
+            && let Some(ports) = services.get(name.as_str()).and_then(|node| node.get("ports"))
+        {
+            reader.ignore(ports, service::ports::on_internal_networks());
+        }
     }
     scope.volumes.mount(reader, &mut model);
     report_unused(reader, &root);
@@ -153,6 +171,7 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
                 .filter(|(name, _)| !project.variables.contains_key(name)),
         );
     }
+    require_listed_files(reader, &env_file);
     let own_name = documents.iter().rev().find_map(|document| document.get("name"));
     if let Some(mut node) = own_name
         .filter(|node| node.tag != Some(yaml::Tag::Reset))
@@ -189,6 +208,23 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
         reader.variables.remove(provided);
     }
     Some(root)
+}
+
+/// Reports the override files that [`FILE_VARIABLE`] lists and the project lacks.
+fn require_listed_files(reader: &mut Reader, at: &Node) {
+    let list = reader.values.get(FILE_VARIABLE).cloned().unwrap_or_default();
+    for path in listed_files(&list).skip(1) {
+        let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
+        if !reader.project.overrides.iter().any(|file| file.name == name) {
+            let name: String = name.escape_debug().take(200).collect();
+            let reason = message!(
+                "compose.listed-file-missing",
+                "COMPOSE_FILE lists {name}, which is not among the app's override files; add that file, or change the list",
+                name
+            );
+            reader.report(at, Verdict::Missing, reason);
+        }
+    }
 }
 
 /// Returns the YAML documents of the Compose file and its override files, in the order in which they are merged.

@@ -46,7 +46,7 @@ use api::{
     v1::AppCheck,
 };
 
-pub use app::NAME_VARIABLE;
+pub use app::{FILE_VARIABLE, NAME_VARIABLE, listed_files};
 pub use limits::apply_limits;
 
 /// The result of reading a project.

@@ -61,11 +61,31 @@ async function encode(file) {
   return { content: btoa(text), executable: text.startsWith("#!") };
 }
 
-/** @param {Picked[number]} entry */
-function textOf([name, file]) {
-  if (file.size > MAX_BYTES) throw new Refusal(0, t("apps.too_large", { name }));
-  return file.text().catch(unreadable);
+/** Decodes a text file, which Windows may have saved as UTF-16 or in its own code page. @param {Uint8Array} bytes */
+function decode(bytes) {
+  if (bytes[0] === 0xfe && bytes[1] === 0xff) return new TextDecoder("utf-16be").decode(bytes);
+  if (bytes[0] === 0xff && bytes[1] === 0xfe) return new TextDecoder("utf-16le").decode(bytes);
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    return new TextDecoder("windows-1252").decode(bytes);
+  }
 }
+
+/** @param {Picked[number]} entry */
+async function textOf([name, file]) {
+  if (file.size > MAX_BYTES) throw new Refusal(0, t("apps.too_large", { name }));
+  return decode(new Uint8Array(await file.arrayBuffer().catch(unreadable)));
+}
+
+/** Returns the paths that `COMPOSE_FILE` lists in the text of a `.env` file. @param {string} text */
+function listedFiles(text) {
+  const lines = [...text.matchAll(/^[ \t]*(?:export[ \t]+)?COMPOSE_FILE[ \t]*[=:][ \t]*(?:"(.*?)"|'(.*?)'|(\S*))/gm)];
+  const list = lines.at(-1)?.slice(1).join("") ?? "";
+  return list.split(/[:;]/).filter(Boolean).map((path) => path.replaceAll("\\", "/").replace(/^\.\//, ""));
+}
+
+const nameOf = (/** @type {string} */ path) => path.slice(path.lastIndexOf("/") + 1);
 
 /**
  * Manages the list of files.
@@ -90,8 +110,37 @@ export function fileList(files, overrides, changed) {
   /** Returns the spare files for a path, as pairs of their old and new path. A single file may stand for one in a subfolder. @param {string} wanted */
   function matching(wanted) {
     const exact = [...spare.keys()].filter((path) => path === wanted || path.startsWith(`${wanted}/`)).map((path) => [path, path]);
-    const name = wanted.slice(wanted.lastIndexOf("/") + 1);
+    const name = nameOf(wanted);
     return !exact.length && spare.has(name) ? [[name, wanted]] : exact;
+  }
+
+  /** Returns the text of the project's `.env`. @param {Picked} added */
+  function variablesText(added) {
+    const entry = [...added, ...spare].find(([path]) => path === ".env");
+    return entry ? textOf(entry) : decode(Uint8Array.from(atob(files[".env"]?.content ?? ""), (byte) => byte.charCodeAt(0)));
+  }
+
+  /**
+   * Adds files to a project whose Compose files are `listed`, and returns the text of the first, if it is there.
+   * @param {Picked} added
+   * @param {string[]} listed
+   */
+  async function addListed(added, listed) {
+    for (const entry of added) spare.set(...entry);
+    const [compose, ...others] = await Promise.all(listed.map((path) => {
+      const entry = [...spare].find(([other]) => other === path) ?? [...spare].find(([other]) => other === nameOf(path));
+      if (entry) spare.delete(entry[0]);
+      return entry && textOf(entry);
+    }));
+    // The check reports those that are still missing.
+    const merged = listed.slice(1).map(nameOf).flatMap((name, index) => {
+      const text = others[index] ?? overrides.find((file) => file.name === name)?.compose;
+      return text === undefined ? [] : [{ name, compose: text }];
+    });
+    // Only a new `.env` takes away override files, which `bramble app up` may have chosen despite the old one.
+    const isKept = (/** @type {string} */ name) => !added.some(([path]) => path === ".env") && !merged.some((file) => file.name === name);
+    overrides.splice(0, overrides.length, ...merged, ...overrides.filter(({ name }) => isKept(name)));
+    return compose;
   }
 
   return {
@@ -101,6 +150,8 @@ export function fileList(files, overrides, changed) {
      * @param {boolean} anyYaml Whether a YAML file with another name can be the Compose file.
      */
     async add(added, anyYaml) {
+      const listed = listedFiles(await variablesText(added));
+      if (listed.length) return addListed(added, listed);
       const first = (/** @type {string[]} */ names) => names.flatMap((name) => added.filter(([path]) => path === name))[0];
       const isOverride = (/** @type {string} */ path) => OVERRIDE_NAMES.includes(path) || overrides.some(({ name }) => name === path);
       const compose = first(COMPOSE_NAMES) ?? added.find(([path]) => anyYaml && !isOverride(path) && /^[^/]+\.ya?ml$/.test(path));

@@ -12,9 +12,9 @@ use api::{
     v1::{AppCheck, Finding, Verdict},
 };
 use clap::Args;
-use compose::NAME_VARIABLE;
+use compose::{FILE_VARIABLE, NAME_VARIABLE};
 
-use super::compose_files::{self, FILE_VARIABLE};
+use super::compose_files;
 use crate::{
     failure::Failure,
     output::{out::Out, table},
@@ -160,9 +160,13 @@ impl Source {
             Some(name) => (PathBuf::from(name), Vec::new(), from_store(name)?),
             None => {
                 let listed =
-                    value_of(FILE_VARIABLE).or_else(|| listed_in_env(compose_files::folder(&self.file)?));
+                    value_of(FILE_VARIABLE).or_else(|| listed_in_env(compose_files::folder(&self.file)));
                 let (file, overrides) = compose_files::find(&self.file, listed.as_deref(), out)?;
-                let project = from_files_at(&file, &overrides)?;
+                let mut project = from_files_at(&file, &overrides)?;
+                if listed.is_some() {
+                    // The files have been chosen, so a list in `.env` must not ask for others.
+                    project.variables.insert(FILE_VARIABLE.to_owned(), String::new());
+                }
                 (file, overrides, project)
             }
         };
@@ -225,7 +229,7 @@ impl Source {
         }
         for unused in given
             .keys()
-            .filter(|name| check.accepted && *name != FILE_VARIABLE && !project.variables.contains_key(*name))
+            .filter(|name| check.accepted && !project.variables.contains_key(*name))
         {
             out.note(format!(
                 "Warning: the Compose file does not use the variable {unused}."
@@ -284,9 +288,10 @@ fn from_store(name: &str) -> Result<Project, Failure> {
 
 /// Returns the list of Compose files in the folder's `.env`. Problems in that file are reported with the project's.
 fn listed_in_env(folder: &Path) -> Option<String> {
-    let text = read_text(&folder.join(".env"))
+    let bytes = fs::read(folder.join(".env"))
         .ok()
         .filter(|_| !leads_outside(folder, ".env"))?;
+    let (text, _) = text::decode_verbatim(&bytes);
     // Other lines may use variables that are not known yet.
     let mut lines = text.lines().rev().filter(|line| line.contains(FILE_VARIABLE));
     lines.find_map(|line| {

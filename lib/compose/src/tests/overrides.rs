@@ -96,3 +96,14 @@ fn override_files_are_limited() {
         assert!(!read(None, &project).check.accepted);
     }
 }
+
+#[test]
+fn project_is_incomplete_without_the_files_that_compose_file_lists() {
+    let variables = "COMPOSE_FILE=compose.yaml:./compose.override.yaml\r\n";
+    let mut listing = project(&web(""), &[(".env", variables)]);
+    let check = read(None, &listing).check;
+    assert!(!check.accepted && check.findings[0].reason.text.contains("compose.override.yaml"));
+    assert!(read(None, &with_override(listing.clone(), "")).check.accepted);
+    listing.variables.insert("COMPOSE_FILE".to_owned(), String::new());
+    assert!(read(None, &listing).check.accepted);
+}

@@ -61,10 +61,18 @@ fn app_check_reports_missing_variables_and_files_with_line_numbers() {
     operator.write_file("docker-compose.override.yml", "services:\n  db:\n    pid: host\n");
     operator.write_file("safe.yaml", "services: {db: {pid: !reset null}}");
     assert!(fails("app check").contains("docker-compose.override.yml:3: refused: services.db.pid"));
-    operator.succeeds("app check compose.yaml");
+    let report = fails("app check compose.yaml");
+    assert!(
+        report.contains("Merging") && report.contains("docker-compose.override.yml:3: refused"),
+        "{report}"
+    );
+    operator.succeeds("app check compose.yaml --env COMPOSE_FILE=compose.yaml");
     operator.succeeds("app check compose.yaml docker-compose.override.yml safe.yaml");
     operator.write_file(".env", "COMPOSE_FILE=compose.yaml:safe.yaml\n");
-    assert!(operator.succeeds("app check").contains("safe.yaml"));
+    for command in ["app check", "app check compose.yaml"] {
+        assert!(operator.succeeds(command).contains("safe.yaml"), "{command}");
+    }
+    operator.succeeds("app check compose.yaml --env COMPOSE_FILE=compose.yaml");
     operator.succeeds("app check --store grafana -e GRAFANA_PASSWORD=a -e BRAMBLE_LOGIN=b");
 }
 

@@ -98,17 +98,17 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
         document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));",
         vec![json!([
             ["settings.conf", "user root\n"],
-            [".env", "WORD=blackberry\n"],
+            [".env", "WORD=blackberry\nCOMPOSE_FILE=compose.yaml:prod.yaml\n"],
             ["notes.txt", "private"],
             [
-                "compose.override.yaml",
+                "prod.yaml",
                 "services:\n  writer:\n    labels: [a=b]\n"
             ],
         ])],
     );
     browser.wait_for_visible_text("#files", "config/settings.conf");
     browser.wait_for_visible_text("#left-out", "One other file");
-    browser.wait_for_visible_text("#findings", "Line 3 of compose.override.yaml");
+    browser.wait_for_visible_text("#findings", "Line 3 of prod.yaml");
     assert!(browser.field_value("#overrides textarea").contains("labels"));
     browser.click("#variable-PASSWORD + button");
     browser.wait_for_visible_text("#verdict", "can run this file");
