@@ -222,6 +222,16 @@ def handle(event, context):
         });
         assert!(!log.contains("hunter") && !log.contains("/7f3a"), "{log}");
     }
+
+    // Only an owner finds the cause in the log.
+    let account = json!({"name": "onlooker", "role": "viewer", "password": "a long password"});
+    assert_eq!(owner.post_json("/api/v1/users", &account).status, 201);
+    let path = "/system/logs?name=raises";
+    demo.wait("the traceback", || {
+        owner.get(path).text().contains("ValueError").then_some(())
+    });
+    let log = visitor.signed_in("onlooker", "a long password").get(path).text();
+    assert!(log.contains("xxxx") && log.contains("error output") && !log.contains("ValueError"));
 }
 
 fn running_replicas_keep_a_deleted_secret(demo: &Demo) {

@@ -1,6 +1,6 @@
 //! Serves a function's log (docs/reference/openfaas.md).
 
-use std::io;
+use std::{future::ready, io};
 
 use api::{FunctionName, ReplicaId, Timestamp, ToMessage, functions::logs::LogsRequest, message};
 use axum::{
@@ -11,14 +11,14 @@ use axum::{
 };
 use cluster::access::{
     permissions::Permission::ViewFunctions,
-    visibility::{Private, may_view_function},
+    visibility::{Private, manages_namespace, may_view_function},
 };
 use futures_util::{StreamExt, stream};
 use http::{HeaderMap, StatusCode, header};
 use schemars::JsonSchema;
 use transport::Client;
 
-use super::log_collector::LogCollector;
+use super::{error_output::ErrorOutput, log_collector::LogCollector};
 use crate::{
     access::{Permits, auth::Auth},
     functions::Functions,
@@ -144,6 +144,10 @@ async fn logs(
         })?;
     let closing = bramble.closing.clone();
     let (mut states, function) = (bramble.raft.watch(), request.function.clone());
+    let is_owner = {
+        let (states, user, function) = (bramble.raft.watch(), user.clone(), function.clone());
+        move || manages_namespace(&states.borrow(), &user, function.namespace())
+    };
     let collector = LogCollector::open(bramble, bulk, user.clone(), request).await;
     let ended = async move {
         let _permit = permit;
@@ -155,7 +159,16 @@ async fn logs(
     };
     let lines = stream::unfold(collector, |mut collector| async {
         let line = collector.next().await?;
-        Some((Ok::<_, io::Error>(Bytes::from(line + "\n")), collector))
+        Some((line, collector))
+    });
+    let mut error_output = ErrorOutput::default();
+    let lines = lines.filter_map(move |line: String| {
+        let line = if is_owner() {
+            Some(line)
+        } else {
+            error_output.withhold(line)
+        };
+        ready(line.map(|line| Ok::<_, io::Error>(Bytes::from(line + "\n"))))
     });
     Ok((
         [(header::CONTENT_TYPE, "application/x-ndjson")],

@@ -1,5 +1,6 @@
 //! The OpenFaaS API for functions, secrets and logs. docs/reference/openfaas.md lists the differences from OpenFaaS.
 
+mod error_output;
 pub(crate) mod functions;
 pub(crate) mod info;
 mod log_collector;

@@ -208,7 +208,10 @@ impl Interpreter {
     fn handle_frame(&self, frame: Frame) {
         if frame.is_crash() {
             let text = String::from_utf8_lossy(&frame.body);
-            log!("{text}");
+            // The mark keeps the cause from those who may only view the function.
+            for line in text.lines() {
+                log!("stderr: {line}");
+            }
             self.crash_location.replace(find_location(&text, &self.folder));
             return;
         }

@@ -1,0 +1,81 @@
+//! Keeps a function's standard error from readers of its log who may not change it. Runtimes write the cause of a failure
+//! there, and it cannot be told from the other lines.
+
+use std::collections::BTreeMap;
+
+use api::functions::logs::{LogLine, MAX_LINE_BYTES};
+
+const NOTICE: &str = "bramble: only users who can change this function can read its error output";
+
+/// The length of the date with which a watchdog starts a line.
+const DATE_BYTES: usize = "2026/07/02 10:31:07 ".len();
+
+/// A line of this length may continue in the next one, which then does not name its stream.
+const SPLIT_BYTES: usize = MAX_LINE_BYTES - 512;
+
+/// Filters one reader's log. Lists the replicas whose last line was withheld, and whether that line may continue.
+#[derive(Debug, Default)]
+pub(super) struct ErrorOutput(BTreeMap<String, bool>);
+
+impl ErrorOutput {
+    /// Returns what the reader sees of a line in JSON. Consecutive lines of standard error become one notice.
+    pub(super) fn withhold(&mut self, json: String) -> Option<String> {
+        let mut line: LogLine = serde_json::from_str(&json).ok()?;
+        let previous = self.0.remove(&line.instance);
+        let undated = line.text.get(DATE_BYTES..).unwrap_or_default();
+        let is_withheld = match undated.strip_prefix("stderr: ") {
+            Some(text) => !ends_run(text),
+            None if undated.starts_with("Function failed: ") => true,
+            None => previous == Some(true) && !undated.starts_with("stdout: "),
+        };
+        if !is_withheld {
+            return Some(json);
+        }
+        self.0
+            .insert(line.instance.clone(), line.text.len() >= SPLIT_BYTES);
+        if previous.is_some() {
+            return None;
+        }
+        NOTICE.clone_into(&mut line.text);
+        serde_json::to_string(&line).ok()
+    }
+}
+
+/// Whether `text` is the bare tag with which a call from the editor ends. The editor waits for it.
+fn ends_run(text: &str) -> bool {
+    let id = text
+        .trim_end()
+        .strip_prefix("[run ")
+        .and_then(|rest| rest.strip_suffix(']'));
+    id.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn standard_error_becomes_one_notice_and_other_lines_stay() {
+        let dated = |text: &str| format!("2026/07/02 10:31:07 {text}");
+        let (printed, end) = (dated("stdout: stderr: hello"), dated("stderr: [run 0123abcd]"));
+        let mut output = ErrorOutput::default();
+        let mut shown = |text: &str| {
+            let line =
+                json!({"name": "a", "namespace": "b", "instance": "r1", "timestamp": "", "text": text});
+            let line = output.withhold(line.to_string())?;
+            Some(serde_json::from_str::<LogLine>(&line).unwrap().text)
+        };
+        assert_eq!(shown(&printed), Some(printed));
+        assert_eq!(shown(&dated("stderr: Traceback")).as_deref(), Some(NOTICE));
+        assert_eq!(
+            shown(&dated(&format!("stderr: {}", "x".repeat(MAX_LINE_BYTES)))),
+            None
+        );
+        assert_eq!(shown("the rest of the long line"), None);
+        assert_eq!(shown(&dated("Function failed: exit status 3")), None);
+        assert_eq!(shown("plain").as_deref(), Some("plain"));
+        assert_eq!(shown(&end), Some(end));
+    }
+}
