@@ -25,7 +25,7 @@ use tokio::{
 
 use super::{
     Line, Origin, Tails,
-    masking::Masking,
+    masking::{LOOK_AHEAD, Masking},
     merge::Merge,
     source::{LogSelection, Output, Source, ago},
     store::FUNCTION_BYTES,
@@ -179,9 +179,7 @@ impl Reader {
             lines.extend(self.merge.combine(kept, Vec::new()));
         }
         lines.sort_by_key(|line| line.time);
-        for line in lines {
-            self.send(&line).await;
-        }
+        self.send_all(&lines).await;
         for (origin, rest, kept) in unfinished {
             is_silent = is_silent || self.send_rest(origin, rest).await.is_none();
             self.send_admitted(kept).await;
@@ -225,13 +223,23 @@ impl Reader {
 
     /// Sends the rest of a long history. Returns `None` if the engine stops responding.
     async fn send_rest(&mut self, origin: Origin, mut rest: Output) -> Option<()> {
-        while let Some(line) = timeout(ENGINE_TIMEOUT, rest.next()).await.ok()? {
-            let line = Line::from_engine(origin, &line);
+        let mut held = Vec::new();
+        let outcome = loop {
+            let line = match timeout(ENGINE_TIMEOUT, rest.next()).await {
+                Ok(Some(line)) => Line::from_engine(origin, &line),
+                Ok(None) => break Some(()),
+                Err(_) => break None,
+            };
             if self.merge.record(&line) {
-                self.send(&line).await;
+                held.push(line);
             }
-        }
-        Some(())
+            if held.len() > LOOK_AHEAD {
+                let first = held.remove(0);
+                self.send(&first, &held).await;
+            }
+        };
+        self.send_all(&held).await;
+        outcome
     }
 
     /// Whether the function has a replica here, and the engine does not respond.
@@ -243,18 +251,21 @@ impl Reader {
         }
     }
 
-    async fn send_admitted(&mut self, lines: Vec<Line>) {
-        for line in lines {
-            if self.merge.admits(&line, Timestamp::now()) {
-                self.send(&line).await;
-            }
+    async fn send_admitted(&mut self, mut lines: Vec<Line>) {
+        lines.retain(|line| self.merge.admits(line, Timestamp::now()));
+        self.send_all(&lines).await;
+    }
+
+    async fn send_all(&mut self, lines: &[Line]) {
+        for (at, line) in lines.iter().enumerate() {
+            self.send(line, &lines[at + 1..]).await;
         }
     }
 
-    async fn send(&mut self, line: &Line) {
+    async fn send(&mut self, line: &Line, later: &[Line]) {
         let text = line.text.as_deref().unwrap_or(GAP);
         let text = match self.logs.masks.get(&self.request.function) {
-            Some(mask) if line.text.is_some() => self.masking.line(&mask, line.origin, text),
+            Some(mask) if line.text.is_some() => self.masking.line(&mask, line.origin, text, later),
             _ => text.into(),
         };
         self.send_text(Some(line.origin.replica), line.time, &text).await;
