@@ -27,6 +27,17 @@ const TOO_WIDE: [&str; 6] = [
     "Cannot fork",
 ];
 
+/// What follows the function's name in an error that a gateway has hidden, such as one from another namespace.
+const HIDDEN: &str = "failed; only its owner can see why";
+
+/// Whether `error` may come from one of the limits in [`TOO_WIDE`]. A hidden error can come from any limit.
+fn may_be_limit(error: &str) -> bool {
+    TOO_WIDE.iter().any(|part| error.contains(part))
+        || error
+            .split_once(' ')
+            .is_some_and(|(_, rest)| rest.starts_with(HIDDEN))
+}
+
 /// The position of a nested call in its tree.
 #[derive(Debug)]
 pub struct Chain {
@@ -108,7 +119,7 @@ impl Tree {
     pub fn record(&mut self, depth: u8, error: Option<&str>) {
         let is_too_deep = |text: &str| depth >= MAX_DEPTH || text.contains(TOO_DEEP);
         // A recursion that can end may recover from the other limits, for example by retrying.
-        let is_too_wide = |text: &str| !self.has_returned && TOO_WIDE.iter().any(|part| text.contains(part));
+        let is_too_wide = |text: &str| !self.has_returned && may_be_limit(text);
         if error.is_some_and(|text| is_too_deep(text) || is_too_wide(text)) {
             self.is_cancelled |= self.is_wide();
             self.deepest = 0;
@@ -165,6 +176,13 @@ mod tests {
             (11, 10, Some(""), true),
             (11, 3, Some(passed_on.as_str()), true),
             (11, 3, Some("[Errno 24] Too many open files"), true),
+            (11, 3, Some("pong failed; only its owner can see why"), true),
+            (
+                11,
+                3,
+                Some("line 2: dice failed; only its owner can see why"),
+                false,
+            ),
             (11, 3, Some("division by zero"), false),
             (11, 10, None, false),
             (10, 10, Some(""), false),
