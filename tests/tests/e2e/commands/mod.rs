@@ -278,6 +278,7 @@ fn commands_deploy_and_invoke_functions_and_show_their_logs() {
     let operator = Operator::new();
     operator.log_in(&demo);
     invoke_streams_the_body_and_names_the_responding_node(&demo, &operator);
+    invoke_shows_the_cause_only_to_an_owner(&demo, &operator);
     logs_command_applies_its_format_and_filter_options(&demo, &operator);
     // This step comes last, because it leaves a stack file in the working folder.
     deploy_applies_the_settings_in_a_stack_file(&demo, &operator);
@@ -405,6 +406,24 @@ fn invoke_streams_the_body_and_names_the_responding_node(demo: &Demo, operator: 
         result.err
     );
     assert!(operator.run_with_input(&["invoke", "cat"], "").raw.is_empty());
+}
+
+fn invoke_shows_the_cause_only_to_an_owner(demo: &Demo, operator: &Operator) {
+    let source = json!({"runtime": "python", "files": {"handler.py": "def handle(req):\n    raise ValueError('no dice')\n"}});
+    demo.deploy(json!({"service": "raises", "source": source}));
+    let command = ["invoke", "raises", "-g", demo.portal.as_str()];
+    for (user, is_owner) in [(operator, true), (&Operator::new(), false)] {
+        let result = user.run_with_input(&command, "");
+        let text = format!("{}{}", result.out, result.err);
+        assert_ne!(result.code, 0, "{text}");
+        assert_eq!(
+            text.contains("line 2") && text.contains("no dice"),
+            is_owner,
+            "{text}"
+        );
+        assert_eq!(text.contains("only its owner"), !is_owner, "{text}");
+    }
+    operator.succeeds("remove raises");
 }
 
 fn logs_command_applies_its_format_and_filter_options(demo: &Demo, operator: &Operator) {

@@ -1,6 +1,9 @@
 //! Tests that when a function queues a call, the callback is subject to that function's network rules.
 
-use std::{io::Write, net::TcpListener};
+use std::{
+    io::Write,
+    net::{Ipv4Addr, TcpListener},
+};
 
 use serde_json::{Value, json};
 use tests::demo::{Demo, engine};
@@ -16,6 +19,9 @@ def handle(event, context):
     if event.path == "/relay":
         return {"statusCode": 200, "body": "", "headers": json.loads(event.body)}
     gateway = http.client.HTTPConnection("gateway", 8080)
+    if event.path == "/address":
+        gateway.connect()
+        return gateway.sock.getsockname()[0]
     gateway.request("POST", "/async-function/sender.lab/queued", "", json.loads(event.body))
     answer = gateway.getresponse()
     return f"{answer.status} {answer.read().decode()}"
@@ -63,6 +69,23 @@ fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
         refused.starts_with("403 ") && refused.contains("loopback"),
         "{refused}"
     );
+    // Not even a client without network rules can have a result sent to a container.
+    let container: Ipv4Addr = admin
+        .get("/function/sender.lab/address")
+        .text()
+        .trim()
+        .parse()
+        .unwrap();
+    assert!(container.is_private(), "{container}");
+    let direct = admin
+        .clone()
+        .with("x-callback-url", &format!("http://{container}:8080/queued"));
+    let refused = direct.post("/async-function/sender.lab/queued", "");
+    assert!(
+        refused.status == 403 && refused.text().contains("container address"),
+        "{refused:?}"
+    );
+
     // A host name is only resolved when the result is sent, so these calls are accepted.
     let by_name = format!("http://localhost:{port}/");
     for mut headers in [

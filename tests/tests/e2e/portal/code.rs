@@ -133,6 +133,17 @@ fn editor_works_with_only_the_keyboard(browser: &Browser) {
     );
 }
 
+fn error_page_links_to_the_cause(visit: &Visit) {
+    let browser = &visit.browser;
+    let source = json!({"runtime": "python", "files": {"handler.py": "def handle(req):\n    raise ValueError('no dice')\n"}});
+    visit.demo.deploy(json!({"service": "raises", "source": source}));
+    visit.open("/function/raises");
+    browser.wait_for_text("h1", "raises failed");
+    assert!(!browser.text("body").contains("no dice"));
+    browser.click("a");
+    browser.wait_for_visible_text("#call-error", "no dice");
+}
+
 /// Simulates a read-only user by replacing the page's permissions before its modules run.
 fn a_viewer_reads_and_runs(visit: &Visit) {
     let browser = &visit.browser;
@@ -278,6 +289,7 @@ mod long {
         visit.assert_no_errors("two people", &EXPECTED_ERRORS);
         unsaved_text_is_kept(&visit);
         signing_out_discards_unsaved_text(&visit);
+        error_page_links_to_the_cause(&visit);
     }
 
     #[test]
