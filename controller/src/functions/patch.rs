@@ -62,7 +62,8 @@ async fn change(
             spec.standalone_schedule = false;
         }
         // A teacher who changes another setting does not hand out the image.
-        spec.registry_only = base.registry_only && spec.image == base.image;
+        spec.registry_only =
+            cluster::functions::images::is_registry_only(&bramble.state(), &base) && spec.image == base.image;
         spec.pin_changes(&base, &patch);
         let spec = Arc::new(spec);
         let action = FunctionAction::PutFunction {

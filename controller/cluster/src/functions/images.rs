@@ -38,7 +38,7 @@ use crate::{
 };
 
 pub use building::{PlannedBuild, builders, built};
-pub use limits::{check_origin, limit_deployment, resolve};
+pub use limits::{check_origin, is_registry_only, limit_deployment, resolve};
 pub use list::{copies, list, list_for};
 
 /// The result of resolving an image name without contacting a registry.

@@ -13,7 +13,9 @@ use api::{
 };
 use cluster::{
     Action, FunctionAction, State,
-    functions::images::{Resolution, check_origin, fact_updates, from_registries, resolve, resolve_name},
+    functions::images::{
+        self, Resolution, check_origin, fact_updates, from_registries, resolve, resolve_name,
+    },
 };
 use outbound::registry::{RegistryError, look_up};
 use tokio::{task::JoinSet, time::Instant};
@@ -255,7 +257,8 @@ impl Resolver<'_> {
         let at = self.bramble.clock.wall();
         let state = self.bramble.state();
         let function = state.function(&target.0);
-        let is_registry_only = function.is_some_and(|function| function.spec.registry_only);
+        let is_registry_only =
+            function.is_some_and(|function| images::is_registry_only(&state, &function.spec));
         let found = match result {
             // The usual advice is to push the image, which a limited user cannot do.
             Err(error) if is_registry_only && fallback.is_none() => Err(message!(

@@ -28,6 +28,18 @@ fn with_same_image<'a>(state: &'a State, spec: &'a FunctionSpec) -> impl Iterato
     })
 }
 
+/// Whether the image of `spec`, which is deployed, must come from its registry.
+///
+/// That also holds for a pupil's function whose image was not found. Earlier releases did not record who deployed it, so
+/// it would otherwise get whatever is later pushed under that name.
+pub fn is_registry_only(state: &State, spec: &FunctionSpec) -> bool {
+    let facts = state
+        .function(&spec.name)
+        .and_then(|function| function.image.as_ref());
+    spec.registry_only
+        || state.pupil(spec.name.namespace()).is_some() && facts.is_some_and(|facts| facts.problem.is_some())
+}
+
 /// Restricts the image of a deployment by `user` to its registry, if necessary. Other actions are unchanged.
 ///
 /// # Errors
@@ -46,7 +58,7 @@ pub fn limit_deployment(
     };
     let was_given = |function: &Function| {
         let source = function.image.as_ref().map(|facts| &facts.source);
-        !function.spec.registry_only && source != Some(&ImageSource::Registry)
+        !is_registry_only(state, &function.spec) && source != Some(&ImageSource::Registry)
     };
     if !is_limited(state, user)
         || built_in(&spec.image).is_some()
@@ -72,7 +84,7 @@ fn not_yours(image: &str) -> Message {
 
 /// Like [`resolve_name`], for the image of `spec`.
 pub fn resolve(state: &State, reports: &Reports, spec: &FunctionSpec, now: Timestamp) -> Resolution {
-    if !spec.registry_only {
+    if !is_registry_only(state, spec) {
         return resolve_name(state, reports, &spec.image, now);
     }
     let reference = match spec.image.parse::<Reference>() {

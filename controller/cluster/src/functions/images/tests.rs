@@ -2,8 +2,10 @@ use api::{FunctionSpec, functions::images::ImageOrigin, leader::sync::SyncReques
 
 use super::*;
 use crate::{
+    LessonAction,
     access::namespaces::Namespace,
     leader::{memory::LeaderMemory, sync::receive},
+    lessons::{Lesson, Pupil},
     roles::Role,
     state::command::Expect,
     testing::{World, bramble, held, moment, name, pi, put, report},
@@ -587,4 +589,33 @@ fn registry_cannot_claim_an_image_that_came_from_elsewhere() {
     let check = |name: &str| check_origin(&world.state, &memory.reports, &name.parse().unwrap(), &facts);
     assert!(check("ghcr.io/teacher/marks:2").is_ok());
     assert!(check("ghcr.io/vera/marks").is_err());
+}
+
+#[test]
+fn pupils_function_that_waits_for_its_image_does_not_get_a_later_build() {
+    let start = LessonAction::start("class".to_owned(), Lesson::default());
+    let join = LessonAction::JoinLesson {
+        code: "class".to_owned(),
+        namespace: "ada".to_owned(),
+        pupil: Pupil::default(),
+        session: None,
+        client: None,
+    };
+    let world = bramble().nodes(1).does(start).does(join);
+    let world = world.deployed(r#"copy.ada,"image":"marks""#);
+    let function = world.state.function(&name("copy.ada")).unwrap();
+    let (spec, version) = (Arc::clone(&function.spec), function.version);
+    let memory = memory_after_reports(&world, &[(1, vec![held(1, 0, &["marks:latest"])])]);
+    let resolution = resolve(&world.state, &memory.reports, &spec, at());
+    assert!(matches!(resolution, Resolution::Found(_)), "{resolution:?}");
+    let world = world.does(FunctionAction::PinImage {
+        function: name("copy.ada"),
+        version,
+        facts: Arc::new(ImageFacts::not_found("no such image".to_owned(), at())),
+    });
+    let resolution = resolve(&world.state, &memory.reports, &spec, at());
+    assert!(
+        matches!(resolution, Resolution::QueryRegistry { fallback: None, .. }),
+        "{resolution:?}"
+    );
 }
