@@ -120,14 +120,18 @@ impl Entrance {
             let request = (outgoing.target.as_str(), &outgoing.headers);
             response = Box::pin(
                 self.private_errors
-                    .hide_error(response, request, caller, error_key),
+                    .hide_error(response, request, caller, error_key.clone()),
             )
             .await;
         }
         self.stamps
             .add_response_headers(&outgoing.headers, &mut response.headers);
         if let Some(trace) = outgoing.trace.take() {
-            trace.report_to_client(&mut response);
+            let (target, key) = (outgoing.target.as_str(), error_key.as_deref());
+            Box::pin(
+                trace.report_to_client(&mut response, self.private_errors.is_owner(target, caller, key)),
+            )
+            .await;
         }
         response
     }

@@ -1,7 +1,7 @@
 //! Hides why a call failed from callers other than the function's owners.
 //!
 //! A function in the same namespace is an owner. A user proves ownership with an error key, which they get from the
-//! management API. Checking a key requires a request to a controller, so it happens only after a call has failed.
+//! management API. Checking a key requires a request to a controller, so it happens only if there is something to hide.
 //! Nobody is an owner on the public port.
 //!
 //! A hidden error stays in the function's [`RecentErrors`](crate::count::recent_errors::RecentErrors), where an owner
@@ -128,9 +128,7 @@ impl PrivateErrors {
             // The gateway's own errors name nodes and settings.
             reveals_error || response.headers.contains(I18N)
         } else {
-            reveals_error
-                && caller.function.as_ref().map(FunctionName::namespace) != Some(function.namespace())
-                && !self.accepts_key(&function, key.as_deref()).await
+            reveals_error && !self.is_owner(target, caller, key.as_deref()).await
         };
         if !must_hide {
             return response;
@@ -161,6 +159,17 @@ impl PrivateErrors {
         }
         confine::confine_response(&mut hidden.headers);
         hidden
+    }
+
+    /// Returns whether `caller`, who sent `key`, is an owner of the function that the path `target` calls.
+    pub(crate) async fn is_owner(&self, target: &str, caller: &Caller, key: Option<&str>) -> bool {
+        let function =
+            path::parse_public(target).and_then(|called| called.function.parse::<FunctionName>().ok());
+        let Some(function) = function else {
+            return false;
+        };
+        caller.function.as_ref().map(FunctionName::namespace) == Some(function.namespace())
+            || self.accepts_key(&function, key).await
     }
 
     /// Asks the leader whether `key` is valid for `function`, or the other controllers if there is no leader.

@@ -186,15 +186,21 @@ impl Trace {
     }
 
     /// Adds the timeline to the response for a client. The timeline precedes the function's own metrics in
-    /// `Server-Timing`, so that malformed metrics cannot corrupt it.
-    #[cold]
-    pub(crate) fn report_to_client(&self, response: &mut BoxedResponse) {
+    /// `Server-Timing`, so that malformed metrics cannot corrupt it. `is_owner` may need a request to a controller, so
+    /// it is awaited only if it matters.
+    pub(crate) async fn report_to_client(
+        &self,
+        response: &mut BoxedResponse,
+        is_owner: impl Future<Output = bool>,
+    ) {
         self.recorder
             .record(|recording, _| recording.status = Some(response.status.as_u16()));
         let own = own_metrics(&joined(&response.headers, SERVER_TIMING));
-        response
-            .headers
-            .insert(SERVER_TIMING, self.timeline().into_header());
+        let mut timeline = self.timeline();
+        if timeline.has_private_names() {
+            timeline.hide_names(is_owner.await);
+        }
+        response.headers.insert(SERVER_TIMING, timeline.into_header());
         if !own.is_empty() {
             response.headers.append(SERVER_TIMING, own);
         }

@@ -2,6 +2,8 @@
 
 use std::{fmt, time::Duration};
 
+use api::ids::DEFAULT_NAMESPACE;
+
 /// The prefix of Bramble's metrics.
 const PREFIX: &str = "bramble-";
 
@@ -91,6 +93,19 @@ impl Span {
             node: None,
             status: None,
         }
+    }
+
+    fn namespace(&self) -> Option<&str> {
+        let (_, namespace) = self.function.as_deref()?.split_once('.')?;
+        Some(namespace)
+    }
+
+    /// Whether this is a nested call to a function whose name not everyone may learn.
+    fn has_private_name(&self) -> bool {
+        self.depth > 0
+            && self
+                .namespace()
+                .is_some_and(|namespace| namespace != DEFAULT_NAMESPACE)
     }
 
     fn parse(metric: &str) -> Option<Self> {
@@ -197,6 +212,23 @@ impl Timeline {
         self
     }
 
+    /// Whether [`Self::hide_names`] might remove a name.
+    pub(super) fn has_private_names(&self) -> bool {
+        self.spans.iter().any(Span::has_private_name)
+    }
+
+    /// Removes the names of nested calls outside the default namespace. An owner of the called function still sees
+    /// those in its namespace, and those that it called directly.
+    pub(super) fn hide_names(&mut self, is_owner: bool) {
+        let own = self.spans.first().and_then(Span::namespace).map(str::to_owned);
+        for span in &mut self.spans {
+            let is_known = is_owner && (span.depth == 1 || span.namespace() == own.as_deref());
+            if span.has_private_name() && !is_known {
+                span.function = None;
+            }
+        }
+    }
+
     /// Omits spans until at most `count` remain, and none is too deep.
     pub(super) fn shorten(&mut self, count: usize) {
         while self.spans.len() > count || self.spans.iter().any(|span| span.depth > MAX_DEPTH) {
@@ -261,6 +293,23 @@ mod tests {
         assert_eq!(Timeline::parse(b"db;dur=1"), None);
         let odd = Timeline::parse(b"bramble-total;dur=1;start=0;node=a\"b").unwrap();
         assert_eq!(odd.spans[0].node, None);
+    }
+
+    #[test]
+    fn timeline_names_only_functions_that_the_caller_may_know() {
+        let calls = [(1, "a.ben"), (2, "b.staff"), (2, "c.ada"), (2, "d.openfaas-fn")];
+        let calls = calls.map(|(depth, name)| format!("bramble-call;dur=1;start=0;depth={depth};fn={name}"));
+        let header = format!("bramble-total;dur=1;start=0;fn=game.ada, {}", calls.join(", "));
+        for (is_owner, expected) in [
+            (false, "game.ada d.openfaas-fn"),
+            (true, "game.ada a.ben c.ada d.openfaas-fn"),
+        ] {
+            let mut timeline = Timeline::parse(header.as_bytes()).unwrap();
+            assert!(timeline.has_private_names());
+            timeline.hide_names(is_owner);
+            let names = Vec::from_iter(timeline.spans.into_iter().filter_map(|span| span.function));
+            assert_eq!(names.join(" "), expected);
+        }
     }
 
     #[test]

@@ -65,7 +65,7 @@ function describe(span, total) {
     case "remote": return span.node ? parts("timeline.remote", { name, node }) : parts("timeline.remote_unknown", { name });
     case "function": return parts("timeline.ran", { name, node });
     case "call":
-      if (!span.fn) return t("timeline.call_unknown");
+      if (!span.fn) return span.node ? t("timeline.call_hidden") : t("timeline.call_unknown");
       return span.node ? parts("timeline.call_on", { name, node }) : parts("timeline.call", { name });
     case "kv": return t("timeline.kv");
     case "publish": return t("timeline.publish");
