@@ -127,7 +127,8 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth
             Err(QueueError::Busy) if started.elapsed() < BUSY_LIMIT => sleep(RETRY_BUSY).await,
             Err(error @ (QueueError::Full(_) | QueueError::Busy)) => return drop_call(error.message()),
             Err(error) => {
-                warn!(%function, %error, "failed to queue an MQTT message");
+                let error = function.for_log(format_args!("{function}: {error}"));
+                warn!(%error, "failed to queue an MQTT message");
                 sleep(RETRY_DELAY).await;
             }
         }
