@@ -46,6 +46,9 @@ const FUNCTIONS: [(&str, &str); 2] = [("openfaas-fn", "marks"), ("staff", "marke
 /// The teacher's image. Its registry is a closed local port.
 const IMAGE: &str = "127.0.0.1:1/marker-image:latest";
 
+/// The id of a visitor's failed call to each function.
+const CALL_ID: &str = "failed-call";
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Request {
     method: &'static str,
@@ -88,6 +91,13 @@ fn plant_markers(nodes: &mut Nodes) {
             let function = nodes.request(0, "GET", &path, &Value::Null);
             function.text().contains("marker-error").then_some(())
         });
+        let visitor = nodes.visitor(0).with("x-call-id", CALL_ID);
+        nodes.request_as(
+            &visitor,
+            "POST",
+            &format!("/function/{full_name}"),
+            &json!("raise"),
+        );
     }
     let image = HeldImage {
         id: "sha256:marker-digest".to_owned(),
@@ -141,6 +151,7 @@ fn requests(nodes: &mut Nodes, code: &str) -> BTreeSet<Request> {
                 .replace("{code}", code)
                 .replace("{version}", &version)
                 .replace("{number}", &call)
+                .replace("{call}", CALL_ID)
                 .replace("{file}", "marker-file.txt")
                 .replace("{*key}", "marker-key")
                 .replace(['{', '}', '*'], "");
@@ -240,6 +251,11 @@ fn teachers_work_does_not_leak_to_a_pupil_or_a_visitor_through_any_route() {
     let seen = walk(&mut nodes, &teacher, Some("teacher"), &reads);
     let unseen = Vec::from_iter(MARKERS.iter().filter(|marker| !seen.contains_key(*marker)));
     assert!(unseen.is_empty(), "the walk does not reach {unseen:?}");
+    let lookup = "GET /api/v1/functions/{namespace}/{name}/errors/{call}";
+    assert!(
+        seen["marker-error"].contains(lookup),
+        "the walk does not reach {lookup}"
+    );
 
     let copy = json!({"service": "copy", "namespace": "ada", "image": IMAGE});
     let deployed = nodes.request_as(&ada, "POST", "/system/functions", &copy);
