@@ -126,7 +126,8 @@ async fn list(
 /// The query parameters of POST `/api/v1/lessons/{code}/requests/approve`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Approval {
-    /// Skips a disputed request even if it is the only one listed. Use it to approve everyone.
+    /// Skips a request that is disputed or has the reason `no_pictures`, even if it is the only one listed. Use it to
+    /// approve everyone.
     #[serde(default)]
     skip_disputed: bool,
 }

@@ -53,6 +53,7 @@ export function showRequests(requests) {
   part("requests").hidden = !requests.length;
   say(part("requests-title"), t("lessons.requests", { count: requests.length }));
   part("disputed").hidden = !requests.some(isDisputed);
+  part("in-person").hidden = !requests.some(({ reason }) => reason === "no_pictures");
   showRows(requests);
 }
 

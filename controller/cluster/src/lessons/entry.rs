@@ -1,8 +1,8 @@
 //! Decides what a pupil of a private class must do to sign in on a device.
 //!
 //! A device that the pupil has not used before always needs the teacher's approval, so classmates cannot guess pictures
-//! from their own devices. A known device is *open* while only this pupil uses it and they have not signed out.
-//! Otherwise it needs the pupil's pictures, or approval.
+//! from their own devices. That approval does not replace the pictures. A known device is *open* while only this pupil
+//! uses it and they have not signed out. Otherwise it needs the pupil's pictures, or approval to do without them.
 
 #[cfg(test)]
 mod tests;
@@ -74,7 +74,7 @@ pub struct Attempt {
     pub can_prompt: bool,
     /// Whether the pupil has forgotten their pictures.
     pub has_forgotten: bool,
-    /// Whether the teacher has just approved this request.
+    /// Whether the teacher has just approved a new name, or a return without pictures.
     pub is_approved: bool,
 }
 
@@ -113,18 +113,22 @@ impl Attempt {
                 self.choose()
             };
         }
-        if !pupil.devices.contains(&self.device) {
-            return Step::Wait(JoinReason::NewDevice);
-        }
-        let is_open = pupil.is_unlocked(self.device)
+        let is_known = pupil.devices.contains(&self.device);
+        let is_open = (pupil.is_unlocked(self.device) || !is_known && pupil.pictures.is_none())
             && !others(state, namespace).any(|(_, other)| other.devices.contains(&self.device));
-        match self.pictures {
+        let step = match self.pictures {
             _ if self.has_forgotten => Step::Wait(JoinReason::NoPictures),
             Some(guess) if can_guess => Step::Check(guess),
             _ if is_open && pupil.pictures.is_none() => self.choose(),
             _ if is_open => Step::Enter,
             _ if can_guess && self.can_prompt => Step::Prompt(PicturePrompt::Enter),
             _ => Step::Wait(JoinReason::NoPictures),
+        };
+        // Approving a return without pictures also approves the device, so that the pupil waits only once.
+        if is_known || matches!(step, Step::Wait(_)) {
+            step
+        } else {
+            Step::Wait(JoinReason::NewDevice)
         }
     }
 }

@@ -93,7 +93,13 @@ impl Change<'_> {
         self.state.lessons.get(code).ok_or(Refusal::NoSuchLesson)?;
         for (namespace, device) in devices {
             if self.state.is_pupil_of(code, &namespace) {
-                self.with_pupil(&namespace, |pupil| pupil.add_device(device));
+                self.with_pupil(&namespace, |pupil| {
+                    pupil.add_device(device);
+                    // A classmate may have typed the name, so the pupil must still select their pictures.
+                    if pupil.pictures.is_some() {
+                        pupil.locked_devices.insert(device);
+                    }
+                });
             }
         }
         Ok(())

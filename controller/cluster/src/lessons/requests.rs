@@ -107,7 +107,7 @@ impl Requests {
         self.sweep(state, now);
         let id = request.claim.request_id(&request.code, request.device);
         if let Some(entry) = self.0.get_mut(&id) {
-            entry.last_seen = now;
+            (entry.last_seen, entry.request.reason) = (now, request.reason);
             if entry.decision != Some(Decision::Refused) {
                 return Reply::Wait(entry.symbol.clone());
             }
@@ -188,8 +188,8 @@ impl Requests {
     }
 
     /// Approves the undecided requests among `ids`, and returns the namespace and device of each that comes from a new
-    /// device. A disputed request counts only if the teacher has picked it: it is the only id, and `skip_disputed` is
-    /// not set.
+    /// device. A request that is disputed, or would skip a pupil's pictures, counts only if the teacher has picked it:
+    /// it is the only id, and `skip_disputed` is not set.
     pub fn approve(
         &mut self,
         state: &State,
@@ -200,9 +200,11 @@ impl Requests {
     ) -> Vec<(String, SessionId)> {
         self.sweep(state, now);
         let is_picked = ids.len() == 1 && !skip_disputed;
+        let is_routine =
+            |entry: &Entry| entry.request.reason != JoinReason::NoPictures && !self.is_disputed(entry);
         let chosen: BTreeMap<_, _> = self
             .undecided(code)
-            .filter(|(id, entry)| ids.contains(id) && (is_picked || !self.is_disputed(entry)))
+            .filter(|(id, entry)| ids.contains(id) && (is_picked || is_routine(entry)))
             .map(|(id, entry)| (entry.key.clone(), id.clone()))
             .collect();
         let mut devices = Vec::new();
@@ -211,7 +213,7 @@ impl Requests {
                 Some(approved) if approved == id => {
                     (entry.decision, entry.last_seen) = (Some(Decision::Approved), now);
                     if let Claim::Pupil(namespace) = &entry.request.claim
-                        && entry.request.reason == JoinReason::NewDevice
+                        && !knows_device(state, &entry.request)
                     {
                         devices.push((namespace.clone(), entry.request.device));
                     }
@@ -221,6 +223,10 @@ impl Requests {
                 None => {}
             }
         }
+        // The approval of a device is stored in the state instead.
+        self.0.retain(|_, entry| {
+            entry.decision != Some(Decision::Approved) || entry.request.reason != JoinReason::NewDevice
+        });
         devices
     }
 
@@ -278,12 +284,22 @@ impl Requests {
             };
             let class = state.lessons().get(code).filter(|class| !class.is_closed);
             now.since(entry.last_seen) < expiry
+                && !(entry.request.reason == JoinReason::NewDevice && knows_device(state, &entry.request))
                 && class.is_some_and(|class| match claim {
                     Claim::Pupil(namespace) => !class.is_shared && state.is_pupil_of(code, namespace),
                     Claim::NewName(_) => !class.is_joining_closed,
                 })
         });
     }
+}
+
+/// Whether the pupil whom `request` claims to be may already use its device.
+fn knows_device(state: &State, request: &Request) -> bool {
+    let Claim::Pupil(namespace) = &request.claim else {
+        return false;
+    };
+    let pupil = state.pupil(namespace);
+    pupil.is_some_and(|pupil| pupil.devices.contains(&request.device))
 }
 
 /// Returns a free picture, and a number for devices that cannot draw it. Both are derived from the request's `id`, so

@@ -2,7 +2,10 @@
 //! the loss of the Pi that ran the game.
 
 use serde_json::json;
-use tests::browser::{Browser, Screen};
+use tests::{
+    browser::{Browser, Screen},
+    classroom::enter_pictures,
+};
 
 use super::{class::Classroom, homelab::wait_for_all_nodes, target::Target};
 use crate::portal::{
@@ -39,6 +42,7 @@ fn take_tablet(target: &Target, room: &Classroom, code: &str) -> Browser {
         Some(target.get(&requests).get(0)?["id"].clone())
     });
     target.send("POST", &format!("{requests}/approve"), &json!({"ids": [id]}));
+    enter_pictures(&tablet);
     open_from_home(&tablet, "hello");
     tablet
 }

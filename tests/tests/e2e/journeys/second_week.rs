@@ -54,6 +54,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     room.screenshot(&tablet, "pupil-waits-for-approval");
     room.screenshot(teacher, "teacher-approves");
     teacher.click("#approve-all");
+    enter_pictures(&tablet);
     tablet.wait_for_text("#my-tasks .next", "1 of 3 checks");
     open_from_home(&tablet, "greeting");
     wait_for_code(&tablet, DRAFT);

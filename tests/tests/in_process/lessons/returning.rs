@@ -143,6 +143,8 @@ fn returning_on_a_shared_device_takes_the_pupils_pictures() {
     let laptop = &mut Device::new(&code);
     assert_eq!(laptop.join(nodes, "Ada", secret()), "waiting");
     assert_eq!(approve(nodes, &code), "new_device");
+    assert_eq!(laptop.join(nodes, "Ada", prompt()), "enter");
+    assert_eq!(laptop.join(nodes, "Ada", secret()), "joined");
     assert_eq!(laptop.join(nodes, "Ada", prompt()), "joined");
 
     let devices = format!("/api/v1/lessons/{code}/pupils/ada/devices");
@@ -186,4 +188,26 @@ fn new_names_wait_for_approval_after_the_first_day() {
     assert_eq!(Device::new(&code).join(nodes, "Ada", json!({})), "waiting");
     assert_eq!(tablet.join(nodes, "Ben", json!({})), "waiting");
     assert_eq!(tablet.join(nodes, "Ada", json!({})), "joined");
+}
+
+#[test]
+fn approving_everyone_does_not_let_a_classmate_in() {
+    let nodes = &mut running(1);
+    let code = create_class(nodes);
+    let approve_all = |nodes: &mut Nodes| {
+        let path = format!("/api/v1/lessons/{code}/requests");
+        let body = json!({"ids": [nodes.list(0, &path)[0]["id"]]});
+        nodes.change(0, "POST", &format!("{path}/approve?skip_disputed=true"), &body);
+    };
+    let (adas, bens) = (&mut Device::new(&code), &mut Device::new(&code));
+    assert_eq!(adas.join(nodes, "Ada", json!({"pictures": SECRET})), "joined");
+    assert_eq!(bens.join(nodes, "Ben", json!({"pictures": OTHER})), "joined");
+    for (body, outcome) in [
+        (json!({"prompt": true}), "enter"),
+        (json!({"forgotten": true, "pictures": OTHER}), "waiting"),
+    ] {
+        assert_eq!(bens.join(nodes, "Ada", body.clone()), "waiting");
+        approve_all(nodes);
+        assert_eq!(bens.join(nodes, "Ada", body), outcome);
+    }
 }

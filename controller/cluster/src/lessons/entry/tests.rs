@@ -108,3 +108,18 @@ fn correct_pictures_are_refused_after_too_many_guesses() {
         assert_eq!(stored.check(SECRET), (guess <= MAX_GUESSES).then(secret));
     }
 }
+
+#[test]
+fn approving_a_new_device_does_not_replace_the_pictures() {
+    let laptop = SessionId::from_token("laptop");
+    let world = class(Some(secret()));
+    let forgotten = step(&world, |attempt| {
+        (attempt.device, attempt.has_forgotten) = (laptop, true);
+    });
+    assert_eq!(forgotten, Step::Wait(JoinReason::NoPictures));
+    let world = world.does(LessonAction::ApproveDevices {
+        code: "class".to_owned(),
+        devices: vec![("ada".to_owned(), laptop)],
+    });
+    assert_eq!(step(&world, |attempt| attempt.device = laptop), PROMPT);
+}

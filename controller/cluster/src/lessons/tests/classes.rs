@@ -220,9 +220,14 @@ fn one_computer_cannot_crowd_out_other_new_names() {
 #[test]
 fn an_approval_is_for_one_device_and_expires() {
     let (state, mut requests) = (lesson().state, Requests::default());
-    requests.submit(&state, request("a"), moment(0));
-    let id = requests.list(&state, CODE, moment(0)).remove(0).id;
-    requests.approve(&state, CODE, &[id], false, moment(0));
+    let forgotten = Request {
+        reason: JoinReason::NoPictures,
+        ..request("a")
+    };
+    requests.submit(&state, forgotten, moment(0));
+    let ids = [requests.list(&state, CODE, moment(0)).remove(0).id];
+    assert_eq!(requests.approve(&state, CODE, &ids, true, moment(0)), []);
+    assert_eq!(requests.approve(&state, CODE, &ids, false, moment(0)).len(), 1);
     for (device, ms, expected) in [("b", 1, false), ("a", 200_000, true), ("a", 300_000, false)] {
         let Request { claim, device, .. } = request(device);
         assert_eq!(
