@@ -20,6 +20,12 @@ pub(super) fn ignored<'a>(folder: &Path, names: impl Iterator<Item = &'a String>
         folders: HashMap::new(),
         personal: [
             read(root, ".git/info/exclude"),
+            // A linked work tree, or the repository's settings, may name other files.
+            read(
+                root,
+                git(root, &["rev-parse", "--git-path", "info/exclude"]).trim(),
+            ),
+            read(root, git(root, &["config", "--path", "core.excludesFile"]).trim()),
             GitignoreBuilder::new(root).build_global().0,
         ],
     };
@@ -30,7 +36,8 @@ pub(super) fn ignored<'a>(folder: &Path, names: impl Iterator<Item = &'a String>
     };
     let mut ignored: BTreeSet<_> = names.filter(is_ignored).cloned().collect();
     if repository.is_some() && !ignored.is_empty() {
-        for name in tracked(folder).split('\0') {
+        // Git never ignores a file that has been added to the repository.
+        for name in git(folder, &["ls-files", "-z"]).split('\0') {
             ignored.remove(name);
         }
     }
@@ -42,7 +49,7 @@ struct Rules<'a> {
     /// The `.gitignore` of each folder that has been read so far.
     folders: HashMap<PathBuf, Gitignore>,
     /// The rules that are not part of the project, which have the lowest priority.
-    personal: [Gitignore; 2],
+    personal: [Gitignore; 4],
 }
 
 impl Rules<'_> {
@@ -72,10 +79,10 @@ fn read(folder: &Path, file: &str) -> Gitignore {
     rules.build().unwrap_or_else(|_| Gitignore::empty())
 }
 
-/// Lists the files that have been added to the repository, which Git never ignores. Without Git, the list is empty.
-fn tracked(folder: &Path) -> String {
+/// Returns the output of a Git command, which is empty if Git is not installed.
+fn git(folder: &Path, arguments: &[&str]) -> String {
     let mut git = Command::new("git");
-    git.args(["-c", "core.fsmonitor=false", "ls-files", "-z"]);
+    git.args(["-c", "core.fsmonitor=false"]).args(arguments);
     let output = git.current_dir(folder).output();
     String::from_utf8_lossy(&output.map(|output| output.stdout).unwrap_or_default()).into_owned()
 }
