@@ -88,9 +88,17 @@ impl<'de> Deserializer<'de> for AnyCase {
         self.0.deserialize_enum(name, variants, visitor)
     }
 
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.0.deserialize_newtype_struct(name, visitor)
+    }
+
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str bytes byte_buf unit unit_struct
-        newtype_struct seq tuple tuple_struct identifier ignored_any
+        seq tuple tuple_struct identifier ignored_any
     }
 }
 
