@@ -65,15 +65,6 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
             .entry(name)
             .and_modify(|service| _ = service.aliases.insert(alias));
     }
-    // A service that shares the network of an internal one must not publish that one's ports either.
-    for name in model.internal_services() {
-        if let Some(service) = model.services.get_mut(&name)
-            && !std::mem::take(&mut service.ports).is_empty()
-            && let Some(ports) = services.get(name.as_str()).and_then(|node| node.get("ports"))
-        {
-            reader.ignore(ports, service::ports::on_internal_networks());
-        }
-    }
     scope.volumes.mount(reader, &mut model);
     report_unused(reader, &root);
     if scope.port_count > MAX_PORTS {

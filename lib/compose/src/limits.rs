@@ -20,7 +20,6 @@ pub fn apply_limits(name: &str, project: &Project, model: &mut Model) -> Vec<Mes
     let separates = intended.separates_services()
         && !model.separates_services()
         && intended.services.keys().eq(model.services.keys());
-    let cut_off = intended.internal_services();
     let [mut internal, mut internal_ports, mut closed, mut bound] = [const { Vec::new() }; 4];
     for (name, service) in &mut model.services {
         let Some(intended) = intended.services.get(name) else {
@@ -36,7 +35,7 @@ pub fn apply_limits(name: &str, project: &Project, model: &mut Model) -> Vec<Mes
             let allowed = allowed(port, &intended.ports);
             let list = match allowed[..] {
                 [same] if same == port => None,
-                [] if cut_off.contains(name) => Some(&mut internal_ports),
+                [] if intended.is_internal => Some(&mut internal_ports),
                 [] => Some(&mut closed),
                 _ => Some(&mut bound),
             };

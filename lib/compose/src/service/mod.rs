@@ -90,7 +90,13 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
                     "on the home network, the service's own ports are reachable at the app's address"
                 ),
             ),
-            "ports" if s.is_internal => reader.ignore(node, ports::on_internal_networks()),
+            "ports" if s.is_internal => reader.ignore(
+                node,
+                message!(
+                    "compose.ports-on-internal-networks",
+                    "as in Docker, a service that is only on internal networks publishes no ports; to publish them, add a network without `internal: true`"
+                ),
+            ),
             "ports" => {
                 let address = network::default_address(scope.root, at);
                 s.ports = ports::read(reader, scope, name, &address, node);

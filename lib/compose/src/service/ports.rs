@@ -19,13 +19,6 @@ pub(crate) fn too_many() -> Message {
     )
 }
 
-pub(crate) fn on_internal_networks() -> Message {
-    message!(
-        "compose.ports-on-internal-networks",
-        "as in Docker, a service that is only on internal networks publishes no ports; to publish them, add a network without `internal: true`"
-    )
-}
-
 /// A port mapping, in the short or long syntax.
 #[derive(Default)]
 struct Entry<'a> {

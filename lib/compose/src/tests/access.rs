@@ -234,12 +234,3 @@ fn service_is_internal_only_if_all_its_networks_are() {
         );
     }
 }
-
-#[test]
-fn service_in_the_network_of_an_internal_one_publishes_no_ports() {
-    let compose = "services:
-  db: {image: postgres, networks: [back]}
-  helper: {image: nginx, network_mode: 'service:db', ports: ['5432:5432']}
-networks: {back: {internal: true}}";
-    assert!(model(&project(compose, &[])).services["helper"].ports.is_empty());
-}
