@@ -133,7 +133,7 @@ impl DockerEngine {
             // Docker's wording differs between versions.
             if ["address pool", "fully subnetted"].iter().any(|text| error.to_string().contains(text)) {
                 return EngineError::Refused(message!(
-                    "apps.no-subnet",
+                    "apps.subnets-used-up",
                     "Docker has no subnet left for the app's networks; move an app to another Pi, or set `default-address-pools` in /etc/docker/daemon.json"
                 ));
             }
