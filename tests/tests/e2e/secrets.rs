@@ -208,11 +208,11 @@ def handle(event, context):
         "hunter two/7f3a\n"
     );
 
-    // An image, whose process fails after it has written the secret to its log.
-    let process = "sh -c 'cat /var/openfaas/secrets/token >&2; exit 3'";
-    demo.deploy(json!({"service": "exits", "image": "bramble/sh:latest", "envProcess": process, "secrets": ["token"]}));
+    // An image, whose process fails with an error that quotes the secret.
+    let process = "cat 'hunter two/7f3a'";
+    demo.deploy(json!({"service": "exits", "image": "bramble/sh:latest", "envProcess": process, "envVars": {"mode": "serializing"}, "secrets": ["token"]}));
     assert!(!visitor.get("/function/exits").text().contains("exit status"));
-    assert!(owner.get("/function/exits").text().contains("exit status 3"));
+    assert!(owner.get("/function/exits").text().contains("exit status 1"));
 
     change(&owner, "token", "renewed");
     for function in ["raises", "exits"] {

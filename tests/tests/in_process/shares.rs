@@ -16,7 +16,8 @@ use tests::{
 fn class() -> (Nodes, [Client; 2]) {
     // Some tests send callbacks to loopback.
     let mut nodes = Nodes::running_demo(1);
-    let code = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json()["code"].clone();
+    let shared = json!({"private": false});
+    let code = nodes.request(0, "POST", "/api/v1/lessons", &shared).json()["code"].clone();
     let pupils = ["ada", "ben"].map(|name| {
         let join = json!({"code": code, "name": name});
         let response = nodes.request_as(&nodes.visitor(0), "POST", "/api/v1/join", &join);

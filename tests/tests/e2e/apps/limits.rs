@@ -94,7 +94,10 @@ networks:
     assert!(reaches(&bramble, 0, &proxy, "web:80") && reaches(&bramble, 0, &other, &laptop));
     let docker = |arguments: &[&str]| bramble.engine(0).docker(arguments);
     for (from, name, to) in [(&proxy, "db", &db), (&db, "proxy", &proxy), (&other, "web", &web)] {
-        let resolves = |name| docker(&["exec", from, "timeout", "3", "getent", "hosts", name]).is_ok();
+        let resolves = |name| {
+            let to = format!("UDP4-SENDTO:{name}:9");
+            docker(&["exec", from, "timeout", "5", "socat", "-u", "/dev/null", &to]).is_ok()
+        };
         assert!(resolves("localhost") && !resolves(name), "{name}");
         let format = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}";
         for address in docker(&["inspect", format, to]).unwrap().split_whitespace() {

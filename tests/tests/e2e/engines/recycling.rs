@@ -140,7 +140,7 @@ impl Lab {
 #[test]
 fn recycled_sandbox_has_no_trace_of_its_previous_function() {
     let lab = Lab::start();
-    let secret = json!({"name": "word", "namespace": "lab", "value": "untidy"});
+    let secret = json!({"name": "word", "namespace": "lab", "value": "untidy word"});
     change(&lab.client, "POST", "/system/secrets", &secret);
     let mut untidy = python("untidy", "lab", UNTIDY);
     untidy["secrets"] = json!(["word"]);

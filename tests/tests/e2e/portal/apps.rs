@@ -100,10 +100,7 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
             ["settings.conf", "user root\n"],
             [".env", "WORD=blackberry\nCOMPOSE_FILE=compose.yaml:prod.yaml\n"],
             ["notes.txt", "private"],
-            [
-                "prod.yaml",
-                "services:\n  writer:\n    labels: [a=b]\n"
-            ],
+            ["prod.yaml", "services:\n  writer:\n    labels: [a=b]\n"],
         ])],
     );
     browser.wait_for_visible_text("#files", "config/settings.conf");

@@ -219,8 +219,8 @@ fn start(programs: &[PathBuf]) -> Option<Bramble> {
 
 #[test]
 fn older_release_takes_an_incomplete_copy_neither_from_a_move_nor_from_a_backup() {
-    if release() < Release::V0_7 {
-        println!("omitted: this release has no apps");
+    if !(Release::V0_7..Release::V0_10).contains(&release()) {
+        println!("omitted: this release has no apps, or accepts incomplete copies");
         return;
     }
     let Some(bramble) = start(&[released(), program()]) else {

@@ -14,7 +14,7 @@ use tests::{
 
 use super::{machine::TEMPERATURE, start, start_some, write};
 use crate::{
-    backup::{PASSPHRASE, plug_in, restore, run_stick_service},
+    backup::{PASSPHRASE, plug_in, restore_part, run_stick_service},
     clocks::{make_unsynchronised, now_ms, serve, set_time_request},
 };
 
@@ -85,7 +85,7 @@ pub(super) fn misplaced_access_rule(row: Row) -> Cleared {
     let salt = [1; 16];
     let key = password::key(PASSPHRASE, &salt).unwrap();
     let file = controller::fuzz::seal_backup_with(salt, key, lines.as_bytes());
-    let (status, response) = restore(&mut owner.pis, file.into(), PASSPHRASE, true);
+    let (status, response) = restore_part(&mut owner.pis, file.into(), "function:bell");
     assert_eq!(status, 200, "{response}");
     owner.sees_problem();
     owner.request("PUT", "/system/functions", &bell(&rule));

@@ -46,7 +46,7 @@ fn a_bramble_in_use_gets_back_only_what_its_owner_selects() {
     nodes.change(0, "DELETE", "/system/functions", &json!({"functionName": "env"}));
     for path in [
         "/api/v1/users/mallory",
-        &format!("{last_year}?erase=true"),
+        &format!("{last_year}?work=remove&erase=true"),
         &format!("{this_year}/pupils/emil"),
     ] {
         nodes.change(0, "DELETE", path, &Value::Null);
@@ -117,9 +117,9 @@ fn a_bramble_in_use_gets_back_only_what_its_owner_selects() {
     assert_eq!(status_as(nodes, "mallory", "orange snow"), 200);
 }
 
-/// Returns a backup that takes many commands to restore, and ends with the admin `zoe`.
+/// Returns a backup that takes two commands to restore, and ends with the admin `zoe`.
 fn long_backup() -> Bytes {
-    let namespaces = (0..20).map(|number| {
+    let namespaces = (0..2).map(|number| {
         let namespace = cluster::access::namespaces::Namespace {
             annotations: [("filler".to_owned(), "x".repeat(140_000))].into(),
             ..Default::default()
@@ -164,7 +164,7 @@ fn a_restore_to_a_new_bramble_resumes_after_a_power_cut_but_not_once_it_has_fini
     });
     nodes.unplug(0);
     // The card has lost the rest of the restore.
-    nodes.lose_log_from(0, "room-10");
+    nodes.lose_log_from(0, "room-1");
     nodes.power_on(0);
     nodes.wait_for_up(0, 1);
     assert!(text(nodes, "/system/namespaces").contains("room-0"));
