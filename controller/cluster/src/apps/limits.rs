@@ -87,12 +87,12 @@ pub(crate) fn missing_addresses(nodes: Nodes<'_>, app: &App) -> Option<[Message;
     (!ports.is_empty() && knows_addresses(nodes)).then(|| {
         [
             message!(
-                "apps.address-missing",
+                "apps.port-address-missing",
                 "These ports are closed, because no running Pi with version 0.11 or later has their address: {ports}.",
                 ports
             ),
             message!(
-                "apps.address-missing-fix",
+                "apps.port-address-missing-fix",
                 "Give a Pi that address, or change it in the Compose file and deploy the app again. Without an address, a port is open on every Pi."
             ),
         ]
