@@ -208,8 +208,8 @@ def handle(event, context):
         "hunter two/7f3a\n"
     );
 
-    // An image, whose process fails with an error that quotes the secret.
-    let process = "cat 'hunter two/7f3a'";
+    // An image, whose process fails with an error that quotes the secret as in a URL.
+    let process = "cat hunter%20two%2F7f3a";
     demo.deploy(json!({"service": "exits", "image": "bramble/sh:latest", "envProcess": process, "envVars": {"mode": "serializing"}, "secrets": ["token"]}));
     assert!(!visitor.get("/function/exits").text().contains("exit status"));
     assert!(owner.get("/function/exits").text().contains("exit status 1"));
