@@ -1,4 +1,4 @@
-//! Opens every page of the portal as each role. Any failed request or console error fails the test.
+//! Opens every page of the portal as each role. Any console error or unexpected failed request fails the test.
 
 use serde_json::{Value, json};
 use tests::{browser::Browser, portal::PAGES};
@@ -56,7 +56,10 @@ fn tour(target: &Target, browser: &Browser, role: &str) -> Vec<String> {
         browser.settle();
         let has_failed =
             browser.value("document.querySelector('#failed')?.checkVisibility() ?? false") == true;
+        // A pupil who types the address of the teacher's function is refused its details.
+        let is_refused = role == "pupil" && path.starts_with("/ui/functions/openfaas-fn/");
         let found = browser.console().into_iter();
+        let found = found.filter(|error| !(is_refused && error.contains("status of 403")));
         let found = found.chain(has_failed.then(|| "a script failed".to_owned()));
         let is_signed_out = path != "/ui/sign-in" && browser.address().contains("/ui/sign-in");
         let found = found.chain(is_signed_out.then(|| "redirected to the sign-in page".to_owned()));
