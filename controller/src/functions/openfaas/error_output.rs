@@ -1,5 +1,7 @@
-//! Keeps a function's standard error from readers of its log who may not change it. Runtimes write the cause of a failure
-//! there, and it cannot be told from the other lines.
+//! Keeps the causes of a function's failures from readers of its log who may not change it.
+//!
+//! Where a watchdog marks the streams, that is all of standard error. The lines of source code have no marks, so there it
+//! is everything from the start of an exception's report to the watchdog's next line.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,7 @@ const DATE_BYTES: usize = "2026/07/02 10:31:07 ".len();
 /// A line of this length may continue in the next one, which then does not name its stream.
 const SPLIT_BYTES: usize = MAX_LINE_BYTES - 512;
 
-/// Filters one reader's log. Lists the replicas whose last line was withheld, and whether that line may continue.
+/// Filters one reader's log. Lists the replicas whose last line was withheld, and whether unmarked lines continue it.
 #[derive(Debug, Default)]
 pub(super) struct ErrorOutput(BTreeMap<String, bool>);
 
@@ -22,23 +24,41 @@ impl ErrorOutput {
     pub(super) fn withhold(&mut self, json: String) -> Option<String> {
         let mut line: LogLine = serde_json::from_str(&json).ok()?;
         let previous = self.0.remove(&line.instance);
-        let undated = line.text.get(DATE_BYTES..).unwrap_or_default();
-        let is_withheld = match undated.strip_prefix("stderr: ") {
-            Some(text) => !ends_run(text),
-            None if undated.starts_with("Function failed: ") => true,
-            None => previous == Some(true) && !undated.starts_with("stdout: "),
+        let undated = without_date(&line.text);
+        let is_withheld = match undated {
+            Some(text) => {
+                text.starts_with("Function failed: ")
+                    || text.strip_prefix("stderr: ").is_some_and(|text| !ends_run(text))
+            }
+            None => !ends_run(&line.text) && (previous == Some(true) || starts_report(&line.text)),
         };
         if !is_withheld {
             return Some(json);
         }
-        self.0
-            .insert(line.instance.clone(), line.text.len() >= SPLIT_BYTES);
+        let continues = undated.is_none() || line.text.len() >= SPLIT_BYTES;
+        self.0.insert(line.instance.clone(), continues);
         if previous.is_some() {
             return None;
         }
         NOTICE.clone_into(&mut line.text);
         serde_json::to_string(&line).ok()
     }
+}
+
+/// Returns the rest of a line that a watchdog has dated.
+fn without_date(text: &str) -> Option<&str> {
+    let (date, rest) = text.split_at_checked(DATE_BYTES)?;
+    let is_date = date
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || b"/: ".contains(&byte));
+    (is_date && date.as_bytes()[4] == b'/').then_some(rest)
+}
+
+/// Whether `text` starts the report of an exception in Python or JavaScript, possibly after the editor's tag.
+fn starts_report(text: &str) -> bool {
+    let tagged = text.strip_prefix("[run ").and_then(|rest| rest.split_once("] "));
+    let word = tagged.map_or(text, |(_, rest)| rest).split([' ', ':']).next();
+    word.is_some_and(|word| word == "Traceback" || word.ends_with("Error") || word.ends_with("Exception"))
 }
 
 /// Whether `text` is the bare tag with which a call from the editor ends. The editor waits for it.
@@ -77,5 +97,16 @@ mod tests {
         assert_eq!(shown(&dated("Function failed: exit status 3")), None);
         assert_eq!(shown("plain").as_deref(), Some("plain"));
         assert_eq!(shown(&end), Some(end));
+
+        let request = dated("GET / - 500 Internal Server Error");
+        for start in [
+            "Traceback (most recent call last):",
+            "[run 0123abcd] TypeError: x is null",
+        ] {
+            assert_eq!(shown(start).as_deref(), Some(NOTICE));
+            assert_eq!(shown("the rest of the report"), None);
+            assert_eq!(shown(&request).as_ref(), Some(&request));
+            assert_eq!(shown("printed").as_deref(), Some("printed"));
+        }
     }
 }
