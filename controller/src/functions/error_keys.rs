@@ -85,7 +85,7 @@ async fn issue(
     headers: HeaderMap,
 ) -> Result<Json<ErrorKey>, V1Error> {
     let state = bramble.state();
-    // A session that was opened without a leader is not in the state, so its password stands in for it.
+    // A session that was opened without a leader is not in the state, so its password is used instead.
     let session = (auth.session_in(&headers)).filter(|id| state.sessions().contains_key(id));
     let token = auth.token_in(&headers).and_then(|used| {
         let mut all = state.tokens().iter();

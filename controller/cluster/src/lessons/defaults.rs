@@ -16,7 +16,7 @@ const FIRST_DAY: Duration = Duration::from_hours(12);
 impl Lesson {
     /// Whether new names can join without approval at `now`, on a controller that has been running since `started`.
     ///
-    /// A Pi's clock may stand still while it is switched off, so a restart also ends the first day.
+    /// A Pi's clock may stop while it is switched off, so a restart also ends the first day.
     pub fn is_first_day(&self, started: Timestamp, now: Timestamp) -> bool {
         !self.is_first_day_over && (started..=now).contains(&self.began) && now.since(self.began) < FIRST_DAY
     }

@@ -1,4 +1,4 @@
-//! Keeps a grant from waiting for whoever takes its name.
+//! Prevents grants to names that someone else could take later.
 
 use std::collections::BTreeSet;
 
