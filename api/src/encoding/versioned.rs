@@ -38,6 +38,9 @@ pub trait Versioned: Serialize + DeserializeOwned {
     fn version(&self) -> u32 {
         Self::VERSION
     }
+
+    /// Converts a value that has just been decoded to today's shape, by calling the crate's `migrate` module.
+    fn migrate(&mut self) {}
 }
 
 /// Why a stored or received value cannot be read.
@@ -116,8 +119,7 @@ pub fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     serde_json::to_vec(&envelope).expect(NEVER_FAILS)
 }
 
-/// Like [`encode`], but adds a checksum so that [`decode`] detects bit flips on the SD card. Older versions ignore the
-/// checksum.
+/// Like [`encode`], but adds a checksum so that [`decode`] detects bit flips on the SD card.
 pub fn encode_checked<T: Versioned>(value: &T) -> Vec<u8> {
     let body = to_raw_value(value).expect(NEVER_FAILS);
     let envelope = EnvelopeOut {
@@ -155,6 +157,12 @@ pub fn decode_body<T: Versioned>(v: u32, body: &RawValue) -> Result<T, DecodeErr
             known: T::NEWEST,
         });
     }
+    let mut value = parse::<T>(body)?;
+    value.migrate();
+    Ok(value)
+}
+
+fn parse<T: Versioned>(body: &RawValue) -> Result<T, DecodeError> {
     if !T::EXACT {
         return tolerant::from_str(body.get()).map_err(malformed::<T>);
     }
@@ -212,6 +220,24 @@ mod tests {
     fn unknown_field_is_ignored() {
         let bytes = br#"{"v":3,"body":{"text":"snow","flakes":12}}"#;
         assert_eq!(decode::<Note>(bytes).unwrap().text, "snow");
+    }
+
+    /// A value that is always in capitals once it is loaded.
+    #[derive(Serialize, Deserialize)]
+    struct Shout(String);
+
+    impl Versioned for Shout {
+        const NAME: &'static str = "shout";
+        const VERSION: u32 = 1;
+
+        fn migrate(&mut self) {
+            self.0.make_ascii_uppercase();
+        }
+    }
+
+    #[test]
+    fn decoded_value_is_migrated() {
+        assert_eq!(decode::<Shout>(br#"{"v":1,"body":"snow"}"#).unwrap().0, "SNOW");
     }
 
     /// A replicated value.

@@ -38,6 +38,7 @@
 //! - [`merges`]: moving work from one pupil to another, and work that ended lessons left behind
 //! - [`names`]: changes to the `.local` name
 //! - [`views`]: API responses
+//! - [`migrate`]: conversions of stored data to today's shape
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
@@ -52,6 +53,7 @@ pub mod leader;
 pub mod lessons;
 pub mod memory;
 pub mod merges;
+pub mod migrate;
 pub mod names;
 pub mod nodes;
 pub mod packages;
