@@ -22,6 +22,7 @@
 //! | [`discovery`] | finds other nodes on the network |
 //! | [`updates`] | installs new versions, and selects the one to run |
 //! | [`backup`] | saves backups to USB sticks, and finds updates on them |
+//! | `migrate` | converts files on the card to today's shape |
 //!
 //! [`Agent`] connects these tasks with channels. Each channel that carries state has a single writer.
 //!
@@ -47,6 +48,7 @@ mod leader;
 pub mod logs;
 pub mod machine;
 pub mod memory;
+mod migrate;
 mod polling;
 mod publish;
 pub mod replicas;

@@ -7,7 +7,7 @@ use std::{cmp::Reverse, collections::BTreeMap, fs, io::Write as _, path::Path, s
 
 use api::{
     Memory, NodeVitals, ReplicaId,
-    encoding::versioned::{Versioned, decode, encode_checked},
+    encoding::versioned::{Versioned, encode_checked},
     leader::sync::ReplicaUsage,
     message,
     nodes::{
@@ -34,6 +34,7 @@ use crate::{
         shortage::{MemoryMonitor, MemoryReading},
         virtual_load::{Share, node_memory},
     },
+    migrate,
 };
 
 /// The interval between checks of the power supply. The kernel reports a voltage dip for about two seconds.
@@ -185,9 +186,7 @@ fn measure_card(config: &AgentConfig) -> Option<CardSpeed> {
 }
 
 fn load_card_speed(file: &Path, card: Option<&str>) -> Option<CardSpeed> {
-    let file = fs::read(file).ok()?;
-    // Earlier versions saved the speed as plain JSON, so fall back to that format.
-    let saved: SavedCardSpeed = decode(&file).or_else(|_| serde_json::from_slice(&file)).ok()?;
+    let saved: SavedCardSpeed = migrate::decode_with_or_without_envelope(&fs::read(file).ok()?)?;
     (saved.card.as_deref() == card).then_some(CardSpeed {
         writes: saved.writes,
         p50: Duration::from_micros(saved.p50_us),

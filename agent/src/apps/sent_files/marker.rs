@@ -2,7 +2,6 @@
 //!
 //! ```text
 //! FINGERPRINT       of the latest files
-//! HASH              of each file; 0.7 reads these, and writes no `file` lines
 //! file HASH PATH
 //! skipped PATH
 //! ```
@@ -26,7 +25,7 @@ pub(super) struct Marker {
     pub(super) files: BTreeMap<String, String>,
     /// The paths of the files whose latest version was not copied into the volume.
     pub(super) skipped: BTreeSet<String>,
-    /// The file hashes that the marker lists without a path, in the format of version 0.7.
+    /// The file hashes that the marker lists without a path. [`crate::migrate::marker_paths`] finds their paths.
     pub(super) hashes: Vec<String>,
 }
 
@@ -53,7 +52,7 @@ impl Marker {
         marker
     }
 
-    /// Whether the marker has hashes but no paths, as written by version 0.7.
+    /// Whether the marker has hashes but no paths.
     pub(super) fn lacks_paths(&self) -> bool {
         self.files.is_empty() && !self.hashes.is_empty()
     }
@@ -63,7 +62,7 @@ impl fmt::Display for Marker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.fingerprint)?;
         for (path, hash) in &self.files {
-            writeln!(f, "{hash}\nfile {hash} {path}")?;
+            writeln!(f, "file {hash} {path}")?;
         }
         self.skipped
             .iter()

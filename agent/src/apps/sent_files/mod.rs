@@ -43,8 +43,8 @@ impl<H: Host> Storage<H> {
         self.update_volumes(volumes, |update| !update.is_current()).await
     }
 
-    /// Adds file paths to volume markers written by version 0.7, which hold only hashes. This is possible only while
-    /// the app's model still contains the files that a marker describes.
+    /// Adds file paths to volume markers that hold only hashes. This is possible only while the app's model
+    /// still contains the files that a marker describes.
     pub(super) async fn upgrade_markers(
         &self,
         volumes: &BTreeMap<String, Volume>,

@@ -10,9 +10,12 @@ use api::{
 use sha2::{Digest as _, Sha256};
 
 use super::marker::{Marker, UNKNOWN};
-use crate::apps::{
-    file_ops::{Entries, Entry, NewFile, Operation, Owner, STAGING},
-    storage::fingerprint,
+use crate::{
+    apps::{
+        file_ops::{Entries, Entry, NewFile, Operation, Owner, STAGING},
+        storage::fingerprint,
+    },
+    migrate,
 };
 
 const ROOT: Owner = (0, 0);
@@ -108,30 +111,6 @@ impl Update<'_> {
         }
     }
 
-    /// Matches the hashes in a version 0.7 marker to paths. If in doubt, an absent file is treated as deleted.
-    fn recover_paths(&self, marker: &Marker, entries: &Entries) -> BTreeMap<String, String> {
-        let (mut unmatched, mut files) = (marker.hashes.clone(), BTreeMap::new());
-        let mut take = |hash: &str| {
-            let index = unmatched.iter().position(|other| other == hash)?;
-            Some(unmatched.swap_remove(index))
-        };
-        let mut absent = Vec::new();
-        for (path, file) in self.sent() {
-            match self.actual_hash(&path, entries) {
-                Some(actual) => files.extend(
-                    take(actual)
-                        .or_else(|| take(&hash(file)))
-                        .map(|hash| (path, hash)),
-                ),
-                None => absent.push((path, hash(file))),
-            }
-        }
-        let matches: Vec<_> = absent.iter().filter_map(|(_, hash)| take(hash)).collect();
-        absent.retain(|(_, hash)| matches.contains(hash) || !unmatched.is_empty());
-        files.extend(absent.into_iter().map(|(path, _)| (path, UNKNOWN.to_owned())));
-        files
-    }
-
     /// Adds this volume's changes to `plan`, and returns the volume's new marker.
     fn decide(&self, entries: &Entries, plan: &mut Plan) -> Marker {
         let (sent, mut marker) = (self.sent(), self.marker.clone().unwrap_or_default());
@@ -152,7 +131,16 @@ impl Update<'_> {
             };
         }
         if marker.lacks_paths() {
-            marker.files = self.recover_paths(&marker, entries);
+            let uploads = hashes.iter().map(|(path, hash)| migrate::Upload {
+                path: path.clone(),
+                hash: hash.clone(),
+                found: self.actual_hash(path, entries),
+            });
+            for (path, hash) in migrate::marker_paths(&marker.hashes, uploads) {
+                marker
+                    .files
+                    .insert(path, hash.unwrap_or_else(|| UNKNOWN.to_owned()));
+            }
         }
         (marker.fingerprint, marker.skipped) = (self.fingerprint(), BTreeSet::new());
         let owner = self

@@ -98,12 +98,10 @@ impl Disk {
         disk
     }
 
-    fn with_legacy_marker(mut self) -> Self {
-        let (text, _) = self.0.get_mut(MARKER).unwrap();
-        *text = text
-            .split_inclusive('\n')
-            .filter(|line| !line.starts_with("file "))
-            .collect();
+    fn with_only_hashes_in_marker(mut self) -> Self {
+        let marker = self.marker().unwrap();
+        let lines = [marker.fingerprint].into_iter().chain(marker.files.into_values());
+        self.0.get_mut(MARKER).unwrap().0 = Vec::from_iter(lines).join("\n");
         self
     }
 
@@ -135,7 +133,7 @@ fn redeploy_skips_files_that_the_service_changed() {
         ("db=1 db-wal=2", "", "db=3", "db=3", ""),
         (".gitkeep=1 a=1", "", "", "a=1", ""),
     ] {
-        let mut upgraded = Disk::with_changes(first, changes).with_legacy_marker();
+        let mut upgraded = Disk::with_changes(first, changes).with_only_hashes_in_marker();
         upgraded.deploy(first);
         for mut disk in [Disk::with_changes(first, changes), upgraded] {
             disk.deploy(second);
@@ -149,14 +147,14 @@ fn redeploy_skips_files_that_the_service_changed() {
 }
 
 #[test]
-fn redeploy_never_restores_a_deleted_file_in_a_volume_from_0_7() {
+fn redeploy_never_restores_a_deleted_file_if_the_marker_lacks_paths() {
     for (changes, second, expected, skipped) in [
         ("", "a=3 b=2 c=2", "a=3 b=2 c=2", ""),
         ("b=", "a=3 b=2 c=4", "a=3 c=4", "/b"),
         ("b=", "a=1 b=3", "a=1", "/b"),
         ("b=live", "a=3 b=2", "a=3 b=live", ""),
     ] {
-        let mut disk = Disk::with_changes("a=1 b=2", changes).with_legacy_marker();
+        let mut disk = Disk::with_changes("a=1 b=2", changes).with_only_hashes_in_marker();
         disk.deploy(second);
         assert_eq!(
             [disk.files(), disk.skipped()],
@@ -176,7 +174,9 @@ fn file_deleted_by_the_service_stays_deleted_across_redeploys() {
 
 #[test]
 fn marker_format_is_stable() {
-    let text = "0a1b\n2c3d\nfile 2c3d /my settings\nskipped /my settings\n";
+    let text = "0a1b\nfile 2c3d /my settings\nskipped /my settings\n";
+    let with_bare_hash = Marker::parse(&text.replace("file", "2c3d\nfile"));
+    assert!(!with_bare_hash.lacks_paths() && with_bare_hash.to_string() == text);
     assert_eq!(Marker::parse(text).to_string(), text);
     assert!(Marker::parse("0a1b\nfile 2c3d /../.keep\n").files.is_empty());
 }

@@ -26,20 +26,19 @@ pub const GENERATION: &str = "bramble.generation";
 pub const GRACE: &str = "bramble.grace";
 /// The time limit of calls in seconds, if it does not come from the deployment's `exec_timeout`.
 pub const TIME_LIMIT: &str = "bramble.time-limit";
-/// The replica's memory request, in bytes; absent before version 0.6.
+/// The replica's memory request, in bytes.
 pub const MEMORY: &str = "bramble.memory";
-/// The function's own memory limit, in bytes. Docker does not know it in a sandbox. Absent before version 0.9.
+/// The function's own memory limit, in bytes. Docker does not know it in a sandbox.
 pub const MEMORY_LIMIT: &str = "bramble.memory-limit";
 /// The destinations allowed besides the gateway; absent if there is no restriction. Also set on closed networks.
 pub const EGRESS: &str = "bramble.egress";
-/// Identifies the runtime image and the mounts of a function with source code; absent before version 0.7.
+/// Identifies the runtime image and the mounts of a function with source code.
 pub const RUNTIME: &str = "bramble.runtime";
 
 /// The key of a container that was started as a sandbox. The labels of the replica that runs in it are stored in a
-/// folder named after this key.
+/// fpartial named after this key.
 pub const SANDBOX: &str = "bramble.sandbox";
-/// The sandbox's kind, as JSON. Before version 0.9, limits were fixed and the label was `bramble.sandbox-kind`. The
-/// different names keep each version from reusing the other's sandboxes.
+/// The sandbox's kind, as JSON. A sandbox without this label is not reused.
 pub const SANDBOX_KIND: &str = "bramble.kind";
 
 /// The random prefix of a replica's log lines in a recycled sandbox.
@@ -157,19 +156,16 @@ mod tests {
             egress: Egress::ALL,
         };
         let written = labels.write(NodeId::from_number(1), "hedge");
-        assert!(
-            !written.contains_key(EGRESS),
-            "labels that predate closed networks"
-        );
+        assert!(!written.contains_key(EGRESS));
         assert_eq!(Labels::read(&written, "hedge").as_ref(), Some(&labels));
         labels.egress = Egress::INTERNET;
         let written = labels.write(NodeId::from_number(1), "hedge");
         assert_eq!(Labels::read(&written, "hedge"), Some(labels));
         assert_eq!(Labels::read(&written, "thicket"), None);
-        let mut older = written.clone();
-        older.remove(MEMORY);
+        let mut partial = written.clone();
+        partial.remove(MEMORY);
         assert_eq!(
-            Labels::read(&older, "hedge").unwrap().memory,
+            Labels::read(&partial, "hedge").unwrap().memory,
             DEFAULT_MEMORY_REQUEST
         );
         let mut damaged = written;

@@ -37,7 +37,7 @@ const MAX_NAMED: usize = 8;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Record {
-    /// Whether the images from before 0.10 have been checked. Those releases did not sync them.
+    /// Whether the images that predate this record have been checked. They may never have been synced to the card.
     pub(super) has_checked_all: bool,
     /// The damaged images, by id.
     pub(super) damaged: BTreeMap<String, Damaged>,

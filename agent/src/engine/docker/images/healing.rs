@@ -159,7 +159,7 @@ impl DockerEngine {
         );
     }
 
-    /// Checks once the images that were there before this release first ran.
+    /// Checks once the images that predate the record of checks.
     async fn check_old_images(&self) {
         let store = &self.config.image_store;
         while !store.damage.record().has_checked_all {

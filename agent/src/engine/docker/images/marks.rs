@@ -25,7 +25,7 @@ const PRECISION_SECONDS: i64 = 3600;
 pub(super) struct Mark {
     /// The image's origin.
     pub(super) origin: ImageOrigin,
-    /// The time of last use, in seconds since 1970. `None` if an earlier version set the tag.
+    /// The time of last use, in seconds since 1970. `None` if the tag has no time.
     pub(super) last_used: Option<i64>,
 }
 
@@ -76,8 +76,8 @@ pub(super) async fn list(docker: &Docker, id: &str) -> Result<Vec<(Mark, String)
     Ok(marks.collect())
 }
 
-/// Returns the time of last use, in seconds since 1970. Marks from earlier versions have no time, so the time at which
-/// Docker last tagged the image is used instead.
+/// Returns the time of last use, in seconds since 1970. If no mark has a time, returns when Docker last tagged the
+/// image.
 pub(super) fn last_used(image: &ImageInspect) -> i64 {
     let tags = image.repo_tags.iter().flatten();
     let marked = tags.filter_map(|tag| Mark::read(tag)?.last_used).max();
