@@ -365,8 +365,8 @@ fn bound_folder(reader: &mut Reader, options: &Node) -> Option<String> {
     Some(host_path(reader, path))
 }
 
-/// Normalises the source of a mount. Before 0.9, backslashes were part of a name, so a path that already has a volume
-/// under that spelling keeps it.
+/// Normalises the source of a mount. Backslashes count as slashes, unless the app already has a volume for the path as
+/// it is written.
 pub(crate) fn host_path(reader: &Reader, path: &str) -> String {
     let literal = paths::normalise(path);
     if reader.existing_volumes.contains(&volume_name(&literal)) {

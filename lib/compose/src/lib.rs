@@ -8,7 +8,7 @@
 //!   folders              converts host folders to volumes
 //!   optional             says what an app loses with the lines that are accepted but never granted
 //!   differences          lists differences from Docker Compose that concern no single line
-//!   limits               applies a file's limits on access to a model that an earlier release stored
+//!   migrate              applies a file's limits on access to a model that was stored without them
 //!   reader, values       collect findings, and parse typed values
 //!   messages             words the findings that several modules report
 //! ```
@@ -25,9 +25,9 @@ mod extends;
 mod folders;
 #[doc(hidden)]
 pub mod fuzz;
-mod limits;
 mod merge;
 mod messages;
+mod migrate;
 mod optional;
 mod paths;
 mod reader;
@@ -47,7 +47,7 @@ use api::{
 };
 
 pub use app::{FILE_VARIABLE, NAME_VARIABLE, listed_files};
-pub use limits::apply_limits;
+pub use migrate::apply_limits;
 
 /// The result of reading a project.
 #[derive(Debug, Default)]
@@ -65,7 +65,7 @@ pub fn read(name: Option<&str>, project: &Project) -> Reading {
     read_with(reader::Reader::new(project), name)
 }
 
-/// Like [`read`], for an app that already uses `volumes`. Mounts keep the volumes that earlier releases gave them.
+/// Like [`read`], for an app that already uses `volumes`. Mounts keep the volumes that they have.
 pub fn read_for_bramble(name: Option<&str>, project: &Project, volumes: BTreeSet<String>) -> Reading {
     let mut reader = reader::Reader::new(project);
     reader.existing_volumes = volumes;

@@ -1,16 +1,13 @@
 //! Tests the keys that limit who can reach a service, and what it can reach.
 
-use api::apps::Port;
-
 use super::*;
-use crate::apply_limits;
 
-fn read_model(compose: &str) -> Model {
+pub(super) fn read_model(compose: &str) -> Model {
     model(&project(compose, &[]))
 }
 
 /// Returns a file with one service for each of `settings`, named `a`, `b` and so on.
-fn services(settings: &[&str], networks: &str) -> String {
+pub(super) fn services(settings: &[&str], networks: &str) -> String {
     let services = ('a'..).zip(settings);
     let services = services.map(|(name, settings)| format!("  {name}: {{image: x, {settings}}}\n"));
     format!(
@@ -160,49 +157,6 @@ fn app_cannot_take_all_of_dockers_subnets() {
     let settings = Vec::from_iter(settings.iter().map(String::as_str));
     let is_accepted = |settings| read(None, &project(&services(settings, ""), &[])).check.accepted;
     assert!(is_accepted(&settings[..16]) && !is_accepted(&settings));
-}
-
-#[test]
-fn model_from_an_earlier_release_loses_the_access_that_its_file_rules_out() {
-    let ports = "ports: ['8001:81', '10.0.0.1:8002:82', '10.0.0.2:8002:82', '127.0.0.1:8003:83']";
-    let settings = [
-        ports,
-        "networks: [default, b]",
-        "networks: [b], ports: ['5432:5432']",
-    ];
-    let file = services(&settings, "b: {internal: true}");
-    let open = [
-        "ports: ['8001:81', '8002:82', '8003:83']",
-        "",
-        "ports: ['5432:5432']",
-    ];
-    // This release refuses the last line.
-    let (mut stored, sent) = (
-        read_model(&services(&open, "")),
-        project(&format!("{file}\nmodels: {{}}"), &[]),
-    );
-    let closed = apply_limits("shop", &sent, &mut stored);
-    assert!(stored == read_model(&file));
-    assert_eq!(closed.len(), 5);
-    for (sentence, part) in
-        closed
-            .iter()
-            .zip(["c:5432/tcp", "a:83/tcp", "a:82/tcp", ": c.", "share a network"])
-    {
-        assert!(sentence.contains(part), "{sentence}");
-    }
-    assert!(apply_limits("shop", &sent, &mut stored).is_empty() && stored == read_model(&file));
-}
-
-#[test]
-fn applying_limits_opens_nothing() {
-    let sent = project(&web("ports: ['172.17.0.1:8000:80', '8001:81']"), &[]);
-    let mut stored = read_model(&web("ports: ['8001:81']"));
-    assert!(apply_limits("shop", &sent, &mut stored).is_empty());
-    assert!(matches!(
-        stored.services["web"].ports[..],
-        [Port { target: 81, .. }]
-    ));
 }
 
 #[test]

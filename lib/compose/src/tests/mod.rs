@@ -4,6 +4,7 @@ mod access;
 mod differential;
 mod favourites;
 mod hostile;
+mod migrate;
 mod mounts;
 mod overrides;
 mod pull_policy;

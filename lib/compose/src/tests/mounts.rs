@@ -39,7 +39,7 @@ fn backslashes_mean_the_same_as_slashes() {
 }
 
 #[test]
-fn path_with_backslashes_keeps_its_volume_from_an_earlier_release() {
+fn path_with_backslashes_keeps_the_volume_that_it_has() {
     let project = project(&web(r"volumes: ['.\data:/data']"), &[]);
     for name in ["data-f6f147f95d44", "data-3a6eb0790f39"] {
         let reading = crate::read_for_bramble(Some("shop"), &project, [name.to_owned()].into());

@@ -1,4 +1,4 @@
-//! Applies a file's limits on access to a model that an earlier release stored without them.
+//! Applies a file's limits on access to a model that a release before 0.11 stored without them.
 //!
 //! Everything else in the model stays as it is, because this release may read the file differently.
 
