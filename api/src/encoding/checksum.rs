@@ -1,7 +1,7 @@
 //! Checksums for the text files on a node's SD card, where single bits can flip.
 //!
-//! The checksum is on the first line. TOML parsers treat that line as a comment and PEM parsers skip it, so older
-//! versions can still read the file.
+//! The checksum is on the first line. TOML parsers treat that line as a comment and PEM parsers skip it, so other
+//! programs can read the file.
 //!
 //! JSON values carry their checksum in the envelope instead ([`crate::encoding::versioned::encode_checked`]).
 
@@ -13,8 +13,8 @@ pub fn add(text: &str) -> String {
     format!("{PREFIX}{:08x}\n{text}", crc32fast::hash(text.as_bytes()))
 }
 
-/// Returns the text of a file written by [`add`], or `None` if the checksum does not match. Files from older versions
-/// have no checksum and are returned unchanged.
+/// Returns the text of a file written by [`add`], or `None` if the checksum does not match. A file without a
+/// checksum is returned unchanged.
 pub fn check(file: &str) -> Option<&str> {
     let Some(rest) = file.strip_prefix(PREFIX) else {
         return Some(file);

@@ -44,8 +44,7 @@ pub struct FunctionTotals {
     /// When the function was first deployed. This distinguishes it from a removed function with the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// Invocations that are no longer attributed to a node. Earlier releases add their old per-node counts to this
-    /// field.
+    /// Invocations that are not attributed to a node. Of two copies of the totals, the one with more is the later.
     pub base: u64,
     /// The counts of each node's latest processes, the newest last.
     pub nodes: BTreeMap<NodeId, Vec<ProcessCount>>,
@@ -192,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_from_an_older_release_are_not_counted_twice() {
+    fn counts_that_moved_to_the_base_are_not_counted_twice() {
         let old = totals_from(&[(PI, 1, 10), (PI, 2, 10)]);
         let new = FunctionTotals {
             base: 10,

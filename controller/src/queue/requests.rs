@@ -69,7 +69,7 @@ pub(super) fn to_file<'a>(requests: impl Iterator<Item = &'a StoredRequest> + Cl
     requests.for_each(|request| file.extend_from_slice(&request.body));
     let sum = crc32fast::hash(&file).to_le_bytes();
     // The line break and checksum add five bytes, and one flipped bit cannot increase a body's recorded length by that
-    // amount. A damaged file therefore cannot be mistaken for the earlier format, which has no checksum.
+    // amount. A damaged file therefore cannot be mistaken for one without a checksum.
     file.push(b'\n');
     file.extend_from_slice(&sum);
     file
@@ -87,7 +87,7 @@ pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError>
         .iter()
         .fold(offset, |end, entry| end.saturating_add(entry.bytes));
     let is_intact = match file.split_at_checked(end) {
-        // The file was written by an earlier version, which added no checksum.
+        // The checksum is optional.
         Some((_, [])) => true,
         Some((content, [b'\n', sum @ ..])) => crc32fast::hash(content).to_le_bytes() == *sum,
         _ => false,
@@ -157,10 +157,10 @@ mod tests {
         let file = Bytes::from(to_file(requests.iter()));
         assert_eq!(from_file(&file).unwrap(), requests);
         let prefix = br#"{"v":1,"body":[{"path":"/function/env?a=b","headers":[["x-a","1"],"#;
-        assert!(file.starts_with(prefix), "the format of earlier versions");
-        let legacy_length = file.len() - 5;
-        assert_eq!(from_file(&file.slice(..legacy_length)).unwrap(), requests);
-        for cut in (0..file.len()).filter(|cut| *cut != legacy_length) {
+        assert!(file.starts_with(prefix));
+        let without_checksum = file.len() - 5;
+        assert_eq!(from_file(&file.slice(..without_checksum)).unwrap(), requests);
+        for cut in (0..file.len()).filter(|cut| *cut != without_checksum) {
             assert!(from_file(&file.slice(..cut)).is_err(), "cut at {cut}");
         }
         for bit in 0..file.len() * 8 {

@@ -103,8 +103,7 @@ fn sync_membership(home: &NodeDirectory) -> Result<()> {
     }
 }
 
-/// Reads a file, and verifies its checksum if it has one. Files from earlier versions do not. Returns `None` if the
-/// file is damaged or missing.
+/// Reads a file, and verifies its checksum if it has one. Returns `None` if the file is damaged or missing.
 fn read_verified(file: &Path) -> Option<String> {
     checksum::check(&fs::read_to_string(file).ok()?).map(checksum::add)
 }
