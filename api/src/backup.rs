@@ -24,8 +24,7 @@ pub const EXTENSION: &str = ".bramble";
 /// The first bytes of a backup in the `age` encryption format. The rest of the line holds scrypt's salt and cost.
 pub const AGE_MAGIC: &str = "age-encryption.org/v1\n-> scrypt ";
 
-/// The media type that a node requests to show that it can save backups in the `age` format. The response's `ETag` is
-/// the backup's name.
+/// The media type that a node requests for a backup. If the backup has apps, the response's `ETag` is its name.
 pub const AGE_TYPE: &str = "application/x-age";
 
 /// The first bytes of a backup that is not in the `age` format. The rest of this line is a checksum of the second line,
@@ -39,11 +38,10 @@ pub const MAX_HEAD_BYTES: usize = 4096;
 /// volumes.
 pub const EXCLUDE_HEADER: &str = "x-bramble-exclude";
 
-/// The header that accompanies an archive of volumes, with their last measured size in bytes. Nodes before 0.9 omit it.
+/// The header that accompanies an archive of volumes, with their last measured size in bytes.
 pub const SIZE_HEADER: &str = "x-bramble-volume-bytes";
 
-/// The header that carries a node's [`Unavailable`] policy. A leader that supports the header echoes it and appends a
-/// [`Footer`].
+/// The header that carries a node's [`Unavailable`] policy. The leader echoes it, and appends a [`Footer`].
 pub const UNAVAILABLE_HEADER: &str = "x-bramble-unavailable-apps";
 
 /// The length of a [`Footer`], which has room for the names of all apps.

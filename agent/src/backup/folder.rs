@@ -90,23 +90,15 @@ fn tidy(folder: &Path, today: &str) -> io::Result<Vec<Slot>> {
 }
 
 /// Writes `chunks` to `file`, except for the trailing footer, which is parsed and returned.
-fn write(
-    file: &mut File,
-    chunks: impl Iterator<Item = io::Result<Bytes>>,
-    has_footer: bool,
-) -> io::Result<Footer> {
-    let (mut buffer, footer_bytes) = (Vec::new(), if has_footer { FOOTER_BYTES } else { 0 });
+fn write(file: &mut File, chunks: impl Iterator<Item = io::Result<Bytes>>) -> io::Result<Footer> {
+    let mut buffer = Vec::new();
     for chunk in chunks {
         buffer.extend_from_slice(&chunk?);
-        let ready = buffer.len().saturating_sub(footer_bytes);
+        let ready = buffer.len().saturating_sub(FOOTER_BYTES);
         file.write_all(&buffer[..ready])?;
         buffer.drain(..ready);
     }
-    if has_footer {
-        decode(&buffer).map_err(|_| io::ErrorKind::ConnectionAborted.into())
-    } else {
-        Ok(Footer::default())
-    }
+    decode(&buffer).map_err(|_| io::ErrorKind::ConnectionAborted.into())
 }
 
 /// Writes the backup from `chunks` to a new file, and removes the backups that are no longer needed. Writes nothing if
@@ -115,7 +107,6 @@ pub(super) fn save(
     folder: &Path,
     header: Header,
     chunks: impl Iterator<Item = io::Result<Bytes>>,
-    has_footer: bool,
 ) -> io::Result<Latest> {
     let mut earlier = tidy(folder, &header.name)?;
     order::sort(folder, &header.name, &mut earlier);
@@ -133,7 +124,7 @@ pub(super) fn save(
     }
     let (slot, mut footer) = (Slot::next(&earlier, &header.name), Footer::default());
     replace(&path(folder, &slot, EXTENSION), 0o600, |file| {
-        footer = write(file, chunks, has_footer)?;
+        footer = write(file, chunks)?;
         if footer == Footer::default() {
             return Ok(());
         }

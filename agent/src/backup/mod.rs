@@ -54,8 +54,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// How long a backup waits for unavailable apps, for example while Pis boot. After that, the apps are skipped, or the
-/// backup is reported as impossible if the leader cannot skip them.
+/// How long a backup waits for unavailable apps, for example while Pis boot. After that, the apps are skipped.
 const UNAVAILABLE_APPS_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The size limit for the leader's explanation of why a backup is impossible.
@@ -79,7 +78,6 @@ struct Offer {
     rest: ResponseBody,
     /// Whether the backup includes apps, which are paused while it is created.
     has_apps: bool,
-    has_footer: bool,
 }
 
 /// The leader's response to a request for a backup.
@@ -281,8 +279,8 @@ impl Sticks {
         let mount = self.mounter.mount(device).await;
         let mount = mount.ok_or_else(|| Some(unusable()))?;
         let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
-        let (folder, header, has_footer) = (mount.folder(), offer.header, offer.has_footer);
-        let saving = spawn_blocking(move || folder::save(&folder, header, chunks(receiver), has_footer));
+        let (folder, header) = (mount.folder(), offer.header);
+        let saving = spawn_blocking(move || folder::save(&folder, header, chunks(receiver)));
         let mut chunk = Some(Ok(offer.prefix));
         let mut rest = offer.rest;
         loop {
@@ -347,7 +345,6 @@ impl Sticks {
                         prefix: prefix.into(),
                         rest,
                         has_apps: name.is_some(),
-                        has_footer: head.headers.contains_key(UNAVAILABLE_HEADER),
                     })));
                 }
                 None if prefix.len() < MAX_HEAD_BYTES => {}

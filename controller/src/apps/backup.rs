@@ -43,23 +43,23 @@ pub(crate) struct SavedApp {
     pub(crate) definition: Definition,
     pub(crate) namespaces: BTreeSet<String>,
     pub(crate) stopped: bool,
-    /// The app's published ports, including those that Bramble chose. Backups from 0.7 lack them.
+    /// The app's published ports, including those that Bramble chose.
     #[serde(default, skip_serializing_if = "ports::Published::is_empty")]
     pub(crate) ports: ports::Published,
     /// The estimated size of the app's volumes.
     pub(crate) bytes: u64,
     /// Whether the volumes were on a USB disk.
     pub(crate) on_disk: bool,
-    /// The exact image versions that the app was running. Backups from 0.7 lack this field.
+    /// The exact image versions that the app was running.
     #[serde(default, skip_serializing_if = "Images::is_empty")]
     pub(crate) images: Images,
     /// The volumes that are always excluded from backups, and those whose content this backup omits.
     #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
     pub(crate) exclusions: Exclusions,
-    /// The settings for the app's names. Backups before 0.9 lack them.
+    /// The settings for the app's names.
     #[serde(default, skip_serializing_if = "NameSettings::is_empty")]
     pub(crate) names: NameSettings,
-    /// The app's network right. Backups before 0.10 lack it.
+    /// The app's network right.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) grant: Option<Grant>,
 }
@@ -139,19 +139,12 @@ impl Apps {
         )))
     }
 
-    /// Streams the app's volumes as a tar archive. The app is paused during the export. If it is interrupted, or
-    /// lacks a file unless the caller `accepts_losses`, the stream ends with an error.
-    pub(crate) async fn export(
-        &self,
-        name: &str,
-        excluded: &[&str],
-        accepts_losses: bool,
-    ) -> Result<Body, ApiError> {
+    /// Streams the app's volumes as a tar archive. The app is paused during the export. If it is interrupted, the
+    /// stream ends with an error. Unreadable files are left out, and listed at its end.
+    pub(crate) async fn export(&self, name: &str, excluded: &[&str]) -> Result<Body, ApiError> {
         let home = find(&self.bramble.state(), name)?.home.clone();
-        let mut request = Request::get(format!("{COPY_PREFIX}{}", home.generation));
-        if accepts_losses {
-            request = request.header(ACCEPT_HEADER, "true");
-        }
+        let mut request =
+            Request::get(format!("{COPY_PREFIX}{}", home.generation)).header(ACCEPT_HEADER, "true");
         if !excluded.is_empty() {
             request = request.header(EXCLUDE_HEADER, excluded.join(","));
         }

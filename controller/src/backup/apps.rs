@@ -53,10 +53,8 @@ impl Versioned for Manifest {
     const NEWEST: u32 = 2;
     const EXACT: bool = true;
 
-    /// Uses format version 2 if any volumes are excluded, so that Bramble 0.7 refuses the backup. That release would
-    /// start the apps with empty volumes.
     fn version(&self) -> u32 {
-        if self.excluded.is_empty() { 1 } else { 2 }
+        Self::NEWEST
     }
 }
 
@@ -93,7 +91,7 @@ pub(super) struct Selection {
     pub(super) excluded: Vec<String>,
     /// The stored files that the user has been told are missing.
     pub(super) missing_files: Files,
-    /// The footer that lists missing apps, if the node with the USB stick expects one.
+    /// The footer that lists missing apps, if the backup is for a USB stick.
     pub(super) footer: Option<Footer>,
     /// How long to wait before pausing any app, so that the client can cancel the download first.
     pub(super) grace: Duration,
@@ -115,11 +113,6 @@ impl Selection {
             !self.skipped.contains(&app.name) && app.exclusions.emptied.is_subset(&app.exclusions.always)
         });
         complete.map(|app| app.name.clone()).collect()
-    }
-
-    /// Whether the backup may leave out an app that cannot be read. A node before 0.8 has no way to learn of the gap.
-    fn accepts_gaps(&self) -> bool {
-        self.footer.is_some() || self.download.is_some()
     }
 
     /// Returns the tar entry for `manifest.json`, the archive's first file.
@@ -253,13 +246,12 @@ impl Backups {
                 continue;
             }
             let mut parts = Parts::new(volumes_path(&name), at);
-            let error = match self
+            match self
                 .write_volumes(&name, version, selection, &mut parts, out)
                 .await
             {
-                Ok(None) => continue,
+                Ok(None) => {}
                 Ok(Some(losses)) => {
-                    // Releases before 0.10 stop at the first of these files, and do not restore the app.
                     out.write(&parts.abandon(losses.error().as_str())).await?;
                     out.write(&archive::file(
                         &losses_path(&name),
@@ -269,27 +261,23 @@ impl Backups {
                     ))
                     .await?;
                     selection.gaps.push(partial(name, &losses));
-                    continue;
                 }
-                Err(Failure::App(error)) if selection.accepts_gaps() => {
+                Err(Failure::App(error)) => {
                     let error = self.apps.docker_failure(&name).unwrap_or(error);
                     out.write(&parts.abandon(error.as_str())).await?;
                     selection.gaps.push(unsaved(name, error));
-                    continue;
                 }
-                Err(Failure::App(error)) => error,
                 Err(Failure::Receiver) => {
-                    message!("backup.receiver-stopped", "the download was cancelled or stalled")
+                    let text = message!(
+                        "backup.volumes-failed",
+                        "A backup failed while saving the volumes of {app}: {error}.",
+                        app = name,
+                        error = message!("backup.receiver-stopped", "the download was cancelled or stalled")
+                    );
+                    self.record_event(text).await;
+                    return None;
                 }
-            };
-            let text = message!(
-                "backup.volumes-failed",
-                "A backup failed while saving the volumes of {app}: {error}.",
-                app = name,
-                error
-            );
-            self.record_event(text).await;
-            return None;
+            }
         }
         if let Some(footer) = &mut selection.footer {
             footer.missing_apps.extend_from_slice(&selection.skipped);
@@ -331,7 +319,7 @@ impl Backups {
             .filter_map(|path| path.strip_prefix(app)?.strip_prefix('/'));
         let excluded: Vec<&str> = excluded.collect();
         let volumes = self
-            .while_available(app, self.apps.export(app, &excluded, selection.accepts_gaps()))
+            .while_available(app, self.apps.export(app, &excluded))
             .await?;
         let mut volumes = volumes.map_err(app_failed)?.into_data_stream();
         let mut next = self.while_available(app, volumes.next()).await?;
@@ -420,13 +408,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn manifest_uses_the_old_format_unless_volumes_are_excluded() {
+    fn both_versions_of_the_manifest_are_read_and_the_second_is_written() {
         for text in [
             r#"{"v":1,"body":{"apps":["shop"],"skipped":[]}}"#,
             r#"{"v":2,"body":{"apps":["shop"],"skipped":[],"excluded":["shop/media"]}}"#,
         ] {
             let manifest: Manifest = decode(text.as_bytes()).unwrap();
-            assert_eq!(encode(&manifest), text.as_bytes());
+            assert_eq!(encode(&manifest), text.replace(r#""v":1"#, r#""v":2"#).as_bytes());
         }
     }
 }

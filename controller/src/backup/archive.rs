@@ -48,8 +48,7 @@ fn part_path(stream: &str, number: u64) -> String {
     format!("{stream}.{number:06}")
 }
 
-/// Returns the path of the marker file that flags `stream` as incomplete. Version 0.7 does not know this marker, but
-/// still rejects the stream, because the marker looks like an out-of-order part.
+/// Returns the path of the marker file that flags `stream` as incomplete.
 fn abandoned_path(stream: &str) -> String {
     format!("{stream}-incomplete")
 }

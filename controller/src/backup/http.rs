@@ -86,7 +86,7 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
                 "Restore a backup to a new bramble, or list what can be selected in one that is in use. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
             )
             .describe(|op| op.file_body("application/octet-stream").returns::<v1::Restored>()),
-        // Release 0.10 would ignore a selection on the route above, and restore everything.
+        // A selection has its own route, so that a leader without selections refuses it instead of restoring everything.
         post("/api/v1/restore/selection", ChangeNodes, restore)
             .doc(
                 Tag::Backups,
@@ -155,7 +155,7 @@ async fn key(
     Ok(PassphraseKey { salt, key })
 }
 
-/// Validates a backup request. A backup without apps uses the format that earlier versions can restore.
+/// Validates a backup request.
 async fn prepare_backup(
     backups: &Backups,
     user: String,
@@ -466,7 +466,6 @@ async fn change_settings(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
     State(vault): State<Vault>,
-    State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
@@ -487,9 +486,7 @@ async fn change_settings(
             let key = |cost| key(&auth, &headers, &passphrase, salt, cost);
             let mut keys = Zeroizing::new(Vec::with_capacity(2 * stick::KEY_BYTES));
             keys.extend_from_slice(&*key(None).await?.key);
-            if !backups.apps.saved()?.is_empty() {
-                keys.extend_from_slice(&*key(Some(age::COST)).await?.key);
-            }
+            keys.extend_from_slice(&*key(Some(age::COST)).await?.key);
             let sealed = vault.seal_for(&bramble.state(), stick::KEY_PURPOSE, &keys);
             Some(StickBackups {
                 salt: hex(&salt),

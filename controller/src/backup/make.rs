@@ -152,7 +152,7 @@ impl Backups {
             https_only,
         });
         let files = Files::of(&items).hashes();
-        let items = items.into_iter().map(|item| self.record(&state, item, has_apps));
+        let items = items.into_iter().map(|item| self.record(&state, item));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = located_calls(&state);
         // Release the state, because applying a command has to copy it while this `Arc` is held.
@@ -181,13 +181,8 @@ impl Backups {
                     continue;
                 }
                 warn!(sha256, "no controller has an intact copy of this file");
-                match &mut apps.footer {
-                    Some(footer) => footer.lacks_files = true,
-                    // Nodes before 0.8 cannot be told, and would ask again for ever.
-                    None if apps.download.is_none() => {}
-                    // The user has been told that this file is included.
-                    None => return None,
-                }
+                // A download fails instead, because its user has been told that this file is included.
+                apps.footer.as_mut()?.lacks_files = true;
             }
             for (call, file, place) in calls {
                 let Some(request) = backups.queue.stored_request(&file, place).await else {
@@ -223,7 +218,7 @@ impl Backups {
     }
 
     /// Converts a state item to a backup record, decrypting any secret values.
-    fn record(&self, state: &State, item: Item, has_apps: bool) -> Result<Record, VaultError> {
+    fn record(&self, state: &State, item: Item) -> Result<Record, VaultError> {
         Ok(match item {
             Item::Secret { name, .. } => {
                 let value = self.vault.open(state, &name)?.unwrap_or_default();
@@ -232,15 +227,9 @@ impl Backups {
             }
             Item::Setting(SavedSetting::Sticks(sticks)) => {
                 let key = self.vault.open_for(state, stick::KEY_PURPOSE, &sticks.key)?;
-                let mut key = SecretBytes(key.to_vec());
-                if !has_apps {
-                    // Omit the `age` key, because earlier versions must be able to restore a backup without apps, and
-                    // do not expect that key.
-                    key.0.truncate(stick::KEY_BYTES);
-                }
                 Record::Sticks {
                     salt: sticks.salt,
-                    key,
+                    key: SecretBytes(key.to_vec()),
                 }
             }
             Item::Setting(SavedSetting::Certificate(given)) => {

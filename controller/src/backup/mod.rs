@@ -145,10 +145,10 @@ struct About {
     /// The images that the backup refers to but does not contain.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     images: BTreeSet<String>,
-    /// The [`origin`] of the backup. Backups before 0.11 lack it.
+    /// The [`origin`] of the backup, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origin: Option<String>,
-    /// Whether the bramble refused plain HTTP. Earlier releases would reject a record for this setting.
+    /// Whether the bramble refused plain HTTP. A reader ignores an unknown field, but would reject an unknown record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     https_only: bool,
 }

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use cluster::{
     AppAction, BackupAction,
     apps::{AppChange, backup::replacement_warnings, losses},
-    state::versions::Release,
 };
 use tokio::sync::mpsc;
 
@@ -128,26 +127,6 @@ impl Backups {
         Ok(Ok(restored))
     }
 
-    /// Handles an app's backup exclusions if some controller does not support them. Fails if this backup omits any of
-    /// the app's volumes, and otherwise clears the exclusions and returns a warning.
-    fn check_exclusions(&self, app: &mut SavedApp) -> Result<Option<Message>, ApiError> {
-        if app.exclusions.is_empty() || self.bramble.all_controllers_have(Release::V0_8) {
-            return Ok(None);
-        }
-        if !app.exclusions.emptied.is_empty() {
-            return Err(ApiError::unavailable(message!(
-                "backup.emptied-needs-update",
-                "restoring an app without some of its volumes needs version 0.8 on every controller; finish updating the bramble first"
-            )));
-        }
-        app.exclusions.always.clear();
-        Ok(Some(message!(
-            "backup.exclusions-dropped",
-            "Backups now include all volumes of app {name}. Exclude them again when every controller has version 0.8.",
-            name = app.name
-        )))
-    }
-
     /// Creates `app`, and fills its volumes with the data archived under the app name `source`. Adds any warnings to
     /// `restored`.
     pub(super) async fn restore_app(
@@ -163,7 +142,6 @@ impl Backups {
         reader.start(&stream).await?;
         let mut warnings = self.apps.drop_unavailable_images(&mut app).await;
         warnings.extend(self.apps.choose_restored_names(&mut app, source));
-        warnings.extend(self.check_exclusions(&mut app).map_err(Failure::App)?);
         let displaced = replacement_warnings(&self.bramble.state(), &app.name);
         let (name, exclusions, grant) = (app.name.clone(), app.exclusions.clone(), app.grant);
         let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
     Message, NodeId, Reason, Timestamp,
-    backup::{AGE_TYPE, EXTENSION, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
+    backup::{EXTENSION, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
     message,
     text::unhex,
 };
@@ -12,7 +12,7 @@ use axum::{
     Json,
     response::{IntoResponse, Response},
 };
-use cluster::{Action, BackupAction, State, state::versions::controllers_without};
+use cluster::{Action, BackupAction, State};
 use http::{HeaderMap, Method, StatusCode, header};
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
@@ -27,13 +27,11 @@ use crate::{
 /// The encryption context under which the USB backup key is stored in the state.
 pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";
 
-/// The length of the stored key for Bramble's native format. If the bramble had apps when the passphrase was set, a key
-/// for the `age` format is appended. Earlier versions would reject the longer value, but they cannot be controllers of
-/// a bramble with apps.
+/// The length of each stored key. The key for Bramble's native format comes first. The one for the `age` format follows,
+/// but may be missing until the passphrase is set again.
 pub(super) const KEY_BYTES: usize = 32;
 
-/// How long a node has to mount its USB stick or cancel the download before any app is paused. Nodes on version 0.6
-/// request a backup every hour, and may read only its header.
+/// How long a node has to mount its USB stick or cancel the download before any app is paused.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The apps and the time of the backup that each node is saving.
@@ -80,38 +78,37 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
         report.saved,
         report.missing_apps,
     ));
-    let is_supported = controllers_without(&state, &note).is_empty();
     drop(state);
-    if is_supported {
-        backups.bramble.propose_and_log(note).await;
-    }
+    backups.bramble.propose_and_log(note).await;
     record_backup_result(&backups.bramble, from, failure).await;
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// Returns the current backup. Unavailable apps are skipped only if the requesting node keeps each app's last good
-/// backup. Nodes on version 0.7 do not.
+/// Returns the current backup, followed by a [`Footer`].
 async fn current_backup(backups: &Backups, from: NodeId, headers: HeaderMap) -> Result<Response, ApiError> {
     let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
         return Ok(StatusCode::NOT_FOUND.into_response());
     };
-    let sent = |name, value: &str| headers.get(name).is_some_and(|sent| sent == value);
-    let unavailable = headers.get(UNAVAILABLE_HEADER);
-    let unavailable = unavailable.map(|value| Unavailable::parse(value.as_bytes()));
+    // A node that does not send this header would save the footer as part of the file.
+    let Some(unavailable) = headers.get(UNAVAILABLE_HEADER) else {
+        return Ok(StatusCode::BAD_REQUEST.into_response());
+    };
+    let unavailable = Unavailable::parse(unavailable.as_bytes());
     let select = || {
         backups.select_apps(&Omissions {
-            unavailable_apps: unavailable == Some(Unavailable::Skip),
+            unavailable_apps: unavailable == Unavailable::Skip,
             ..Omissions::default()
         })
     };
     let missing_apps = backups.apps.restoring();
-    let can_retry = || unavailable == Some(Unavailable::Retry) && missing_apps.is_empty() && select().is_ok();
+    let can_retry = || unavailable == Unavailable::Retry && missing_apps.is_empty() && select().is_ok();
     // If the USB stick already has today's backup, do not create another, because that would pause the apps.
-    if sent(header::IF_NONE_MATCH, &backups.name()) && !can_retry() {
+    let latest = headers.get(header::IF_NONE_MATCH);
+    if latest.is_some_and(|latest| latest == backups.name().as_str()) && !can_retry() {
         return Ok(StatusCode::NOT_MODIFIED.into_response());
     }
     let mut apps = select()?;
-    apps.footer = unavailable.map(|_| Footer {
+    apps.footer = Some(Footer {
         missing_apps,
         lacks_files: false,
     });
@@ -120,11 +117,11 @@ async fn current_backup(backups: &Backups, from: NodeId, headers: HeaderMap) -> 
     backups.unconfirmed.lock().insert(from, contents);
     let has_apps = !apps.is_empty();
     let key = match age {
-        Some(age) if has_apps && sent(header::ACCEPT, AGE_TYPE) => Key::Age(age),
+        Some(age) if has_apps => Key::Age(age),
         _ => Key::Native(own),
     };
     let (name, file) = backups.back_up(&key, apps).await?;
-    let echoed_header = unavailable.map(|unavailable| [(UNAVAILABLE_HEADER, unavailable.as_str())]);
+    let echoed_header = [(UNAVAILABLE_HEADER, unavailable.as_str())];
     Ok((has_apps.then_some([(header::ETAG, name)]), echoed_header, file).into_response())
 }
 

@@ -30,7 +30,7 @@ fn back_up(folder: &Path, day: u32, content: &str, missing: &[&str]) -> Latest {
 fn back_up_with(folder: &Path, header: Header, footer: &Footer) -> Latest {
     let stream = [file(&header), footer.padded()].concat();
     let chunks = stream.chunks(1000).map(|chunk| Ok(Bytes::copy_from_slice(chunk)));
-    save(folder, header, chunks, true).unwrap()
+    save(folder, header, chunks).unwrap()
 }
 
 /// Lists the backups as `DAY` or `DAY-NUMBER`, separated by spaces.
@@ -139,11 +139,8 @@ fn rotation_keeps_backups_with_a_different_passphrase() {
     for (day, salt) in days_and_salts {
         let file = Bytes::from(format!("{AGE_MAGIC}{salt} 16\nkey\n--- mac\n{salt}{day:012}"));
         let header = Header::from_age(&header(day, "").name, &file).unwrap();
-        assert!(
-            save(folder, header, [Ok(file)].into_iter(), false)
-                .unwrap()
-                .is_new
-        );
+        let chunks = [Ok(file), Ok(Footer::default().padded().into())];
+        assert!(save(folder, header, chunks.into_iter()).unwrap().is_new);
     }
     assert_eq!(days(folder), "10 13 14 15 16 17 18 19");
 }
@@ -154,9 +151,9 @@ fn partial_backup_files_are_removed() {
     let folder = folder.path();
     let start = || Ok(Bytes::from_static(b"bramble backup"));
     let chunks = [start(), Err(io::ErrorKind::StorageFull.into())];
-    let full = save(folder, header(10, "a"), chunks.into_iter(), false);
+    let full = save(folder, header(10, "a"), chunks.into_iter());
     assert_eq!(full.unwrap_err().kind(), io::ErrorKind::StorageFull);
-    let without_footer = save(folder, header(10, "a"), [start()].into_iter(), true);
+    let without_footer = save(folder, header(10, "a"), [start()].into_iter());
     assert_eq!(
         without_footer.unwrap_err().kind(),
         io::ErrorKind::ConnectionAborted
@@ -215,8 +212,7 @@ fn seven_backups_are_kept_even_if_they_are_months_apart() {
             name,
             ..header(1, &earlier.to_string())
         };
-        let chunks = [Ok(Bytes::from(file(&header)))];
-        save(folder.path(), header, chunks.into_iter(), false).unwrap();
+        back_up_with(folder.path(), header, &Footer::default());
         assert_eq!(files(folder.path()).unwrap().len(), (earlier + 1).min(7));
     }
 }
