@@ -145,8 +145,6 @@ struct Shared<H: Host = Pi> {
     /// container at the same time.
     measuring: tokio::sync::Mutex<()>,
     limits: relay::Limits,
-    /// The clients of this node's published UDP ports, for apps that run on a node with Bramble 0.7.
-    udp_senders: udp::Clients,
     /// The clients of the UDP services that run on this node, whichever node they connect through.
     udp_sockets: udp::Clients,
 }
@@ -267,7 +265,6 @@ impl<H: Host> Shared<H> {
             addresses: Mutex::default(),
             measuring: tokio::sync::Mutex::default(),
             limits: relay::Limits::default(),
-            udp_senders: udp::Clients::default(),
             udp_sockets: udp::Clients::default(),
         }
     }

@@ -204,16 +204,16 @@ impl Apps {
         target: &str,
         request: Request<Incoming>,
     ) -> Result<Response<Body>, Message> {
-        let multiplexed = target.strip_suffix(udp::ALL_CLIENTS);
-        let target = Target::parse(multiplexed.unwrap_or(target)).ok_or_else(forbidden)?;
+        let target = target.strip_suffix(udp::ALL_CLIENTS).unwrap_or(target);
+        let target = Target::parse(target).ok_or_else(forbidden)?;
         let permits = match target.protocol {
             Protocol::Tcp => Some(self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?),
             // UDP clients have a separate limit from TCP connections.
             Protocol::Udp => None,
         };
-        let service: Box<dyn Connection> = match multiplexed {
-            Some(_) => Box::new(udp::tunnel::accept(self.0.clone(), target)),
-            None => self.0.connect_local(&target).await.ok_or_else(forbidden)?,
+        let service: Box<dyn Connection> = match target.protocol {
+            Protocol::Tcp => self.0.connect_local(&target).await.ok_or_else(forbidden)?,
+            Protocol::Udp => Box::new(udp::tunnel::accept(self.0.clone(), target)),
         };
         tokio::spawn(async move {
             if let Ok(tunnel) = hyper::upgrade::on(request).await {

@@ -14,7 +14,7 @@ use tokio::{
 };
 use transport::Body;
 
-use super::{Shared, udp};
+use super::Shared;
 
 /// The name of a tunnel's protocol in the `Upgrade` header.
 pub(super) const TUNNEL: &str = "bramble-tunnel";
@@ -54,13 +54,6 @@ impl Target {
             port: port.parse().ok()?,
         })
     }
-}
-
-/// The reason why there is no tunnel to the app's node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TunnelError {
-    Unreachable,
-    Refused,
 }
 
 /// A group of connections that share one connection limit.
@@ -111,47 +104,35 @@ impl Limits {
 }
 
 impl Shared {
-    /// Connects to a service on any node.
+    /// Connects to a service's TCP port on any node.
     pub(super) async fn connect(&self, target: &Target) -> Option<Box<dyn Connection>> {
         let node = self.orders().routes.get(&target.app)?.node;
         if node == self.config.node {
             return self.connect_local(target).await;
         }
-        self.open_tunnel(target, "").await.ok()
+        self.open_tunnel(target, "").await
     }
 
     /// Opens a tunnel to a service on another node. `suffix` is appended to the tunnel's path.
-    pub(super) async fn open_tunnel(
-        &self,
-        target: &Target,
-        suffix: &str,
-    ) -> Result<Box<dyn Connection>, TunnelError> {
+    pub(super) async fn open_tunnel(&self, target: &Target, suffix: &str) -> Option<Box<dyn Connection>> {
         let Target {
             app,
             service,
             protocol,
             port,
         } = target;
-        let handshake = async {
-            let peer = self.peer(self.orders().routes.get(app)?.node)?;
-            let request = Request::get(format!(
-                "{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}{suffix}"
-            ))
-            .header(header::CONNECTION, "upgrade")
-            .header(header::UPGRADE, TUNNEL);
-            let upgrade = self.bulk.upgrade(peer, request.body(Body::empty()).ok()?);
-            timeout(2 * CONNECT_TIMEOUT, upgrade).await.ok()?.ok()
-        };
-        let response = handshake.await.ok_or(TunnelError::Unreachable)?;
-        match response.status() {
-            StatusCode::SWITCHING_PROTOCOLS => {}
-            StatusCode::CONFLICT => return Err(TunnelError::Refused),
-            _ => return Err(TunnelError::Unreachable),
+        let peer = self.peer(self.orders().routes.get(app)?.node)?;
+        let request = Request::get(format!(
+            "{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}{suffix}"
+        ))
+        .header(header::CONNECTION, "upgrade")
+        .header(header::UPGRADE, TUNNEL);
+        let upgrade = self.bulk.upgrade(peer, request.body(Body::empty()).ok()?);
+        let response = timeout(2 * CONNECT_TIMEOUT, upgrade).await.ok()?.ok()?;
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return None;
         }
-        let tunnel = hyper::upgrade::on(response).await;
-        Ok(Box::new(TokioIo::new(
-            tunnel.map_err(|_| TunnelError::Unreachable)?,
-        )))
+        Some(Box::new(TokioIo::new(hyper::upgrade::on(response).await.ok()?)))
     }
 
     /// Returns the address of a service's port, if the service runs on this node.
@@ -163,20 +144,15 @@ impl Shared {
         Some(SocketAddr::new(address, target.port))
     }
 
-    /// Connects to a service that runs on this node.
+    /// Connects to the TCP port of a service that runs on this node.
     pub(super) async fn connect_local(&self, target: &Target) -> Option<Box<dyn Connection>> {
         let address = self.local_address(target)?;
-        if target.protocol == Protocol::Tcp {
-            let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
-                .await
-                .ok()?
-                .ok()?;
-            tune(&stream);
-            return Some(Box::new(stream));
-        }
-        Some(Box::new(
-            udp::legacy::connect(self, &target.app, address).await.ok()?,
-        ))
+        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
+            .await
+            .ok()?
+            .ok()?;
+        tune(&stream);
+        Some(Box::new(stream))
     }
 
     /// Forwards a TCP client's connection in the background, or closes it if `party` has reached its connection limit.

@@ -2,7 +2,6 @@
 //! to that node through a `tunnel`.
 
 mod clients;
-pub(super) mod legacy;
 mod socket;
 pub(super) mod tunnel;
 
@@ -23,19 +22,16 @@ use tokio::{
     net::UdpSocket,
     sync::mpsc::{self, error::TrySendError},
     task::{JoinSet, yield_now},
-    time::{sleep, timeout},
+    time::sleep,
 };
 
-use super::{
-    RETRY_DELAY, Shared,
-    relay::{Target, TunnelError},
-};
+use super::{RETRY_DELAY, Shared, relay::Target};
 pub(super) use clients::Clients;
 use clients::Slot;
 use socket::Key;
 pub(super) use socket::Socket;
 
-/// The path suffix that requests a single tunnel for all clients. Version 0.7 nodes reject it.
+/// The path suffix that requests a single tunnel for all clients.
 pub(super) const ALL_CLIENTS: &str = "/all";
 
 /// A client's session expires after this time without traffic.
@@ -45,9 +41,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 const QUEUE_CAPACITY: usize = 32;
 
 const MAX_DATAGRAM: usize = u16::MAX as usize;
-
-/// How long to use the 0.7 protocol of one tunnel per client before checking whether the app's node has been updated.
-const LEGACY_PERIOD: Duration = Duration::from_secs(600);
 
 /// Maximum number of queued datagrams to discard after failing to reach the app's node.
 const MAX_STALE: usize = 1024;
@@ -124,20 +117,13 @@ async fn forward(
         if node == Some(shared.config.node) {
             return deliver(shared, target, requests, responses).await;
         }
-        match shared.open_tunnel(target, ALL_CLIENTS).await {
-            Ok(stream) => tunnel::forward(stream, requests, responses).await,
-            Err(TunnelError::Refused) => {
-                let start = |session| legacy::forward(shared.clone(), target.clone(), session);
-                let sessions = dispatch(&shared.udp_senders, &target.app, requests, responses, start);
-                _ = timeout(LEGACY_PERIOD, sessions).await;
-            }
-            Err(TunnelError::Unreachable) => {
-                sleep(RETRY_DELAY / 4).await;
-                for _ in 0..MAX_STALE {
-                    if requests.next().now_or_never().is_none() {
-                        break;
-                    }
-                }
+        if let Some(stream) = shared.open_tunnel(target, ALL_CLIENTS).await {
+            return tunnel::forward(stream, requests, responses).await;
+        }
+        sleep(RETRY_DELAY / 4).await;
+        for _ in 0..MAX_STALE {
+            if requests.next().now_or_never().is_none() {
+                break;
             }
         }
     };
@@ -256,6 +242,7 @@ async fn receive(socket: &UdpSocket) -> io::Result<Bytes> {
 #[cfg(test)]
 mod tests {
     use futures_util::stream;
+    use tokio::time::timeout;
 
     use super::*;
 
