@@ -35,6 +35,7 @@ mod problem_kind;
 pub mod problems;
 pub mod protection;
 pub mod queue;
+pub mod release;
 pub mod runs;
 pub mod settings;
 pub mod streams;

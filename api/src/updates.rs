@@ -23,10 +23,10 @@ const MANIFEST: &str = "bramble-update 1 ";
 /// The start of a system update's manifest, followed by the version and the architecture.
 const SYSTEM_MANIFEST: &str = "bramble-system-update 1 ";
 
-/// A version of this program, such as `0.5.0`.
+/// A version of this program, such as `1.2.0`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Version([u32; 3]);
+pub struct Version(pub(crate) [u32; 3]);
 
 impl Version {
     /// Returns the version of this program.
@@ -49,7 +49,7 @@ impl ToMessage for InvalidVersion {
     fn message(&self) -> Message {
         message!(
             "updates.version-invalid",
-            "invalid version `{text}`: expected a version such as 0.7.0",
+            "invalid version `{text}`: expected a version such as 1.2.0",
             text = self.0
         )
     }

@@ -38,7 +38,7 @@ use api::{
     },
     updates::{SystemFacts, UpdateOrder, UpdateReport},
 };
-use fixtures::{facts, golden};
+use fixtures::{golden, golden_facts as facts};
 
 pub(crate) fn matches_golden<T: Versioned + PartialEq + std::fmt::Debug>(name: &str, value: &T) {
     assert_eq!(&golden(env!("CARGO_MANIFEST_DIR"), name, value), value);

@@ -25,7 +25,6 @@ use cluster::{
         ports,
         update::{Edition, begin::Decision},
     },
-    state::versions::Release,
 };
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -231,14 +230,6 @@ impl Apps {
         mut deployment: Deployment<'_>,
     ) -> Result<(Vec<Message>, Option<v1::UpdateQuestion>), ApiError> {
         let (bramble, name) = (&self.bramble, deployment.name);
-        // A newly updated controller that is still in its trial period may roll back to a version that cannot read
-        // apps.
-        if !bramble.state().apps().have_existed() && !bramble.all_controllers_have(Release::V0_7) {
-            return Err(ApiError::unavailable(message!(
-                "apps.update-first",
-                "apps need version 0.7 on every controller; finish updating the bramble first"
-            )));
-        }
         let mut closed = Vec::new();
         if deployment.restored_bytes.is_none() {
             self.inherit_projects(name, &mut deployment.definition);
@@ -255,15 +246,9 @@ impl Apps {
             (outline, notes)
         };
         let (outline, mut notes) = with_ports(&bramble.state());
-        let has_overrides = !deployment.definition.project.overrides.is_empty();
-        if has_overrides || outline.release() == Release::V0_11 {
-            bramble.require_controllers(Release::V0_11)?;
-            if !bramble.all_controllers_have(Release::V0_11) {
-                return Err(ApiError::unavailable(message!(
-                    "apps.limits-during-update",
-                    "override files and limits on access need version 0.11 on every controller; finish updating the bramble first"
-                )));
-            }
+        // Override files are in the sealed definition, where `Action::is_new` cannot see them.
+        if !deployment.definition.project.overrides.is_empty() {
+            bramble.require_current_controllers()?;
         }
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
         let images = self

@@ -9,7 +9,6 @@ use api::{Message, apps::Definition};
 use cluster::{
     AppAction,
     apps::{App, AppChange, Outline, ports, update::plan::check_idle},
-    state::versions::Release,
 };
 
 use super::{Apps, deploy::release_configured_ports};
@@ -45,7 +44,7 @@ impl Apps {
                 apps.filter(|(name, app)| !checked.contains_key(*name) && check_idle(name, app).is_ok());
             Vec::from_iter(apps.map(|(name, app)| (name.to_owned(), app.clone())))
         };
-        if unchecked.is_empty() || !self.bramble.all_controllers_have(Release::V0_11) {
+        if unchecked.is_empty() || !self.bramble.controllers_are_current() {
             return;
         }
         for (name, app) in unchecked {

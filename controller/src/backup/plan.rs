@@ -16,7 +16,6 @@ use cluster::{
         selection::{ALL, Contents, suggest},
     },
     settings::SavedSetting,
-    state::versions::Release,
 };
 use http::StatusCode;
 
@@ -166,7 +165,7 @@ impl Backups {
         let (mut items, mut warnings) = selected.prepare(&state, items, displaced, is_new);
         if items.first() == Some(&https_only)
             && !already_exists(&state, &https_only)
-            && !self.bramble.all_controllers_have(Release::V0_11)
+            && !self.bramble.controllers_are_current()
         {
             items.remove(0);
             warnings.push(message!(

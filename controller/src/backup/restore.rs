@@ -20,7 +20,6 @@ use cluster::{
     problems::Receiver,
     queue::QueuedCall,
     settings::{SavedSetting, sticks::StickBackups},
-    state::versions::Release,
 };
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
@@ -385,7 +384,7 @@ impl Backups {
     /// is resumed by selecting what is missing.
     async fn track(&self, user: &str, restoration: Restoration) -> Result<(), ApiError> {
         let is_known = self.bramble.state().restoration() == Some(restoration);
-        if !is_known && self.bramble.all_controllers_have(Release::V0_11) {
+        if !is_known && self.bramble.controllers_are_current() {
             self.bramble
                 .change(user, BackupAction::TrackRestoration { restoration })
                 .await?;

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use cluster::state::versions::Release;
-
 use crate::leader::{Bramble, LeaderTask};
 
 /// The leader's task that withdraws unclaimed grants.
@@ -15,7 +13,7 @@ impl LeaderTask for UnclaimedGrants<'_> {
     async fn pass(&mut self) -> Option<Duration> {
         let bramble = self.0;
         let action = bramble.state().revoking_unclaimed_grants()?;
-        if bramble.all_controllers_have(Release::V0_11) {
+        if bramble.controllers_are_current() {
             bramble.propose_and_log(action.into()).await;
         }
         None

@@ -9,12 +9,12 @@ use api::{
     v1::UpdatePhase,
 };
 use cluster::{
-    AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, ProtectionAction, QueueAction,
-    Refusal, State,
+    AccessAction, Action, Command, FunctionAction, LessonAction, ProtectionAction, QueueAction, Refusal,
+    State,
     access::permissions,
     functions::{fallback::keep_fallback, images::limit_deployment},
     leader::replaced_files::keep_replaced,
-    state::versions::{Release, controllers_before, controllers_without},
+    state::release::outdated_controllers,
     tasks::handouts,
     updates,
 };
@@ -48,7 +48,7 @@ impl Bramble {
                 limit_deployment(&state, &self.memory().reports, user, &mut action)
                     .map_err(ApiError::forbidden)?;
             }
-            let action = state.retaining_rules(action, |release| self.all_controllers_have(release));
+            let action = state.retaining_rules(action, || self.controllers_are_current());
             state.adjust_for_quota(action)
         };
         if handouts::affects(&self.state(), &action) {
@@ -63,10 +63,10 @@ impl Bramble {
         self.propose_as(user, action).await
     }
 
-    /// Starts the exemption of handouts from quotas, if all controllers support it.
+    /// Starts the exemption of handouts from quotas.
     pub(crate) async fn exempt_handouts(&self) {
         let action = handouts::exemption(&self.state());
-        if let Some(action) = action.filter(|_| self.all_controllers_have(Release::V0_9)) {
+        if let Some(action) = action {
             self.propose_and_log(action.into()).await;
         }
     }
@@ -95,31 +95,12 @@ impl Bramble {
     }
 
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
-        let with_fallback = keep_fallback(&self.state(), &action, || {
-            self.all_controllers_have(Release::V0_10)
-        });
+        let with_fallback = keep_fallback(&self.state(), &action, || true);
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
-        let action = match action {
-            // Propose the action without the `Admitted` wrapper while any controller runs a version before 0.7, or may
-            // still roll back to one. Those versions enforce their own overall limits.
-            Action::Leader(LeaderAction::Admitted { action, .. })
-                if !self.all_controllers_have(Release::V0_7) =>
-            {
-                *action
-            }
-            action => action,
-        };
         let before = self.state();
-        let action = keep_replaced(&before, action, || self.all_controllers_have(Release::V0_9));
-        let action = with_fallback(action);
-        check_controllers(&before, &action)?;
-        // A controller that is being updated may still roll back to a release that refuses the command.
-        let needed = action.envelope_release();
-        if needed > Release::V0_6 && !self.all_controllers_have(needed) {
-            return Err(ApiError::unavailable(message!(
-                "leader.update-in-progress",
-                "this change cannot be saved during an update, because the previous version may not support it: try again when the update has finished"
-            )));
+        let action = with_fallback(keep_replaced(&before, action, || true));
+        if action.is_new() {
+            self.require_current_controllers()?;
         }
         let removes_functions = matches!(
             action,
@@ -157,18 +138,16 @@ impl Bramble {
         Ok(result.map_err(|refusal| refusal.with_message_id(&self.state(), copy)))
     }
 
-    /// Returns whether all controllers run `version` or later, and no update is in progress that could roll one of them
-    /// back. Once the state needs `version`, there is no way back to protect.
-    pub(crate) fn all_controllers_have(&self, version: Release) -> bool {
-        let (state, members) = (self.state(), self.raft.members());
-        let update = updates::view(&state, &self.memory().reports, &members, self.clock.now());
-        (update.phase != UpdatePhase::Running || state.release() >= version)
-            && controllers_before(&state, version).is_empty()
+    /// Returns whether data that is new in this release may be written.
+    pub(crate) fn controllers_are_current(&self) -> bool {
+        self.require_current_controllers().is_ok()
     }
 
-    /// Refuses a request while a controller is older than `version`.
-    pub(crate) fn require_controllers(&self, version: Release) -> Result<(), ApiError> {
-        refuse_outdated(&controllers_before(&self.state(), version))
+    /// Refuses a request unless every controller is current, and no update could roll one of them back.
+    pub(crate) fn require_current_controllers(&self) -> Result<(), ApiError> {
+        let (state, members) = (self.state(), self.raft.members());
+        let update = updates::view(&state, &self.memory().reports, &members, self.clock.now());
+        check_controllers(&state, update.phase)
     }
 
     /// Deletes the queued calls of functions that existed in `before` and have since been removed. Any calls that are
@@ -218,31 +197,29 @@ fn explain_failure(error: ProposeError, is_card_stalled: bool, name: &str) -> Ap
     ApiError::with_status(status, message)
 }
 
-/// Refuses actions that controllers with earlier versions cannot read.
-fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
-    refuse_outdated(&controllers_without(state, action))
-}
-
-fn refuse_outdated(controllers: &[&str]) -> Result<(), ApiError> {
-    let outdated = controllers.join(", ");
-    if outdated.is_empty() {
-        Ok(())
-    } else {
-        // Not 409, which would suggest a concurrent change.
-        Err(ApiError::with_status(
-            StatusCode::SERVICE_UNAVAILABLE,
-            message!(
-                "leader.controllers-outdated",
-                "this change cannot be saved until these controllers are updated: {outdated}",
-                outdated
-            ),
-        ))
+/// Decides [`Bramble::require_current_controllers`]. The status is not 409, which would suggest a concurrent change.
+fn check_controllers(state: &State, update: UpdatePhase) -> Result<(), ApiError> {
+    let outdated = outdated_controllers(state).join(", ");
+    if !outdated.is_empty() {
+        return Err(ApiError::unavailable(message!(
+            "leader.controllers-outdated",
+            "this change cannot be saved until these controllers are updated: {outdated}",
+            outdated
+        )));
     }
+    // Once the state has new data, there is no way back to protect.
+    if update == UpdatePhase::Running && !state.has_new_data() {
+        return Err(ApiError::unavailable(message!(
+            "leader.update-in-progress",
+            "this change cannot be saved during an update, because the previous version may not support it: try again when the update has finished"
+        )));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use api::{NodeId, Timestamp};
+    use api::{NodeFacts, NodeId, Timestamp, release::OLDEST_PEER, updates::Version};
     use cluster::NodeAction;
 
     use super::*;
@@ -266,22 +243,31 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_outdated_controllers() {
+    fn new_data_waits_for_outdated_controllers_and_for_a_running_update() {
         let mut state = State::default();
-        let remove = Action::Access(AccessAction::RemoveUser {
-            name: "vera".to_owned(),
-        });
-        assert!(check_controllers(&state, &remove).is_ok());
-        let admit = Action::Node(NodeAction::AdmitNode {
-            id: NodeId::from_number(1),
-            facts: Box::new(fixtures::facts()),
-            controller: true,
-            awaited: false,
-        });
-        assert!(check_controllers(&state, &admit).is_ok());
-        state.apply(Command::by_bramble(Timestamp::default(), admit));
-        let (status, message) = check_controllers(&state, &remove).unwrap_err().into_parts();
+        let mut admit = |number, version: Version, controller| {
+            let facts = NodeFacts {
+                name: format!("pi-{number}"),
+                version: version.to_string(),
+                ..fixtures::facts()
+            };
+            let admit = NodeAction::AdmitNode {
+                id: NodeId::from_number(number),
+                facts: Box::new(facts),
+                controller,
+                awaited: false,
+            };
+            state.apply(Command::by_bramble(Timestamp::default(), admit));
+            [UpdatePhase::Done, UpdatePhase::Running]
+                .map(|update| check_controllers(&state, update).map_err(ApiError::into_parts))
+        };
+        assert!(admit(1, Version::current(), true)[0].is_ok());
+        let [done, running] = admit(2, OLDEST_PEER, false);
+        assert!(done.is_ok(), "only controllers read the log");
+        assert!(running.unwrap_err().1.contains("during an update"));
+        let [done, _] = admit(3, OLDEST_PEER, true);
+        let (status, message) = done.unwrap_err();
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(message.ends_with("are updated: pi-3b-plus-7f2a"), "{message}");
+        assert!(message.ends_with("are updated: pi-3"), "{message}");
     }
 }

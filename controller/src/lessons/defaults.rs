@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{
-    lessons::defaults::{end_first_day, make_private},
-    state::versions::Release,
-};
+use cluster::lessons::defaults::{end_first_day, make_private};
 
 use crate::leader::{Bramble, LeaderTask};
 
@@ -18,10 +15,9 @@ impl LeaderTask for SafeDefaults<'_> {
     async fn pass(&mut self) -> Option<Duration> {
         let bramble = self.0;
         let state = bramble.state();
-        let private = make_private(&state).filter(|_| bramble.all_controllers_have(Release::V0_8));
+        let private = make_private(&state);
         let action = private.or_else(|| {
-            end_first_day(&state, bramble.clock.wall())
-                .filter(|_| bramble.all_controllers_have(Release::V0_11))
+            end_first_day(&state, bramble.clock.wall()).filter(|_| bramble.controllers_are_current())
         })?;
         drop(state);
         bramble.propose_and_log(action.into()).await;

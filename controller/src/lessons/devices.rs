@@ -15,7 +15,6 @@ use cluster::{
     LessonAction,
     access::permissions::Permission::Teach,
     lessons::{entry::lock_devices, requests::Requests},
-    state::versions::Release,
 };
 use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
@@ -75,7 +74,7 @@ impl Bramble {
         let Some(action) = lock_devices(&self.state(), user) else {
             return Ok(true);
         };
-        if !self.all_controllers_have(Release::V0_11) {
+        if !self.controllers_are_current() {
             return Ok(false);
         }
         tokio::select! {

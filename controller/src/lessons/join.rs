@@ -22,7 +22,6 @@ use cluster::{
         entry::{Attempt, PictureSecret, Step, use_device},
         requests::{Claim, Reply, Request},
     },
-    state::versions::Release,
 };
 use http::{HeaderMap, StatusCode, header};
 use tokio::time::Instant;
@@ -164,7 +163,7 @@ impl Lessons {
         from: Visitor,
         headers: &HeaderMap,
     ) -> Result<Response, V1Error> {
-        let can_store = self.bramble.all_controllers_have(Release::V0_11);
+        let can_store = self.bramble.controllers_are_current();
         check_pictures(request.pictures, class, can_store)?;
         let (state, clock) = (self.bramble.state(), self.bramble.clock);
         // Hold the reservation until this controller has applied the command.

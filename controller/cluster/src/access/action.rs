@@ -8,9 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
     roles::{Permission, Requirement},
-    state::{
-        State, action::FeatureAction, apply::Change, command::Expect, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, command::Expect, outcome::Refusal},
 };
 
 /// A change to users, sessions, tokens and namespaces.
@@ -166,24 +164,6 @@ impl FeatureAction for AccessAction {
                 Permission::ChangeNamespaces
             }
         })
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::PutFirstVisitCode { .. }
-            | Self::PutUser { .. }
-            | Self::OpenSession { .. }
-            | Self::CloseSessions { .. } => Release::V0_1,
-            Self::SaveUser { .. }
-            | Self::TakeCardPassword { .. }
-            | Self::RemoveUser { .. }
-            | Self::RemoveTokens { .. }
-            | Self::RemoveNamespace { .. } => Release::V0_6,
-            Self::PutToken { token, .. } => token.release(),
-            Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } => {
-                namespace.release()
-            }
-        }
     }
 
     fn takes_space(&self) -> bool {

@@ -13,11 +13,7 @@ use crate::{
     AccessAction, Action,
     access::shares::Shares,
     lessons::Pupil,
-    state::{
-        State,
-        command::Expect,
-        versions::{Release, controllers_without},
-    },
+    state::{State, command::Expect, versions::controllers_without},
 };
 
 /// The maximum number of namespaces, which is enough for one per pupil in a school.
@@ -74,16 +70,6 @@ impl Default for Namespace {
 }
 
 impl Namespace {
-    /// Returns the first release that can hold the namespace's settings.
-    pub(crate) fn release(&self) -> Release {
-        Release::newest([
-            Release::V0_6,
-            Release::V0_7.when(!self.shares.is_empty() || !self.publish_prefixes.is_empty()),
-            Release::V0_8.when(self.auth_required),
-            Release::newest(self.pupil.as_ref().map(Pupil::sign_in_release)),
-        ])
-    }
-
     /// Returns the most permissive egress rules that a function in this namespace can have.
     pub(crate) fn max_egress(&self) -> Egress {
         self.egress.union(&self.egress_allowed)

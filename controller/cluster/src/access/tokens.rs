@@ -15,10 +15,7 @@ use std::{
 use api::{FunctionName, Message, SessionId, Timestamp, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    state::{State, versions::Release},
-    time::CLOCK_IS_SET_FROM,
-};
+use crate::{state::State, time::CLOCK_IS_SET_FROM};
 
 /// The allowed clock difference between leaders, so that a new token remains valid after an election.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(24 * 3600);
@@ -43,13 +40,6 @@ pub struct Token {
     /// The only functions that the token can call. If the set is empty, the token has all the rights of its user.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub functions: BTreeSet<FunctionName>,
-}
-
-impl Token {
-    /// Returns the first release that obeys the token. An earlier one would give a limited token all of its user's rights.
-    pub(crate) fn release(&self) -> Release {
-        Release::V0_8.when(!self.functions.is_empty()).max(Release::V0_6)
-    }
 }
 
 impl State {

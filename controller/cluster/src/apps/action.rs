@@ -19,7 +19,7 @@ use super::{
 use crate::{
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to apps or their volumes.
@@ -203,53 +203,6 @@ impl FeatureAction for AppAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::ChangeNodes)
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::PutApp { outline, .. } => outline.release(),
-            Self::DescribeCopy { edition, .. } => edition.outline.release().max(Release::V0_10),
-            Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
-            Self::LabelCopies | Self::AgeCopies { .. } | Self::RecreateApp { .. } => Release::V0_9,
-            Self::FindCopy { .. } | Self::RescueCopy(_) => Release::V0_10,
-            Self::ChangeApp { change, .. } => match change {
-                AppChange::Limit { .. } => Release::V0_11,
-                AppChange::Update(Update::Begin { edition, .. })
-                    if edition.outline.release() >= Release::V0_10 =>
-                {
-                    edition.outline.release()
-                }
-                AppChange::Grant(_)
-                | AppChange::FinishIncompleteMove { .. }
-                | AppChange::KeepStandbyCopy(_)
-                | AppChange::Update(Update::Begin {
-                    keeps_standby_copy: true,
-                    ..
-                }) => Release::V0_10,
-                AppChange::Stop
-                | AppChange::Start
-                | AppChange::Allow(_)
-                | AppChange::Remove { .. }
-                | AppChange::PinImages { .. }
-                | AppChange::Ready(_)
-                | AppChange::Move(_)
-                | AppChange::Copy
-                | AppChange::Advance { .. }
-                | AppChange::Cancel { .. }
-                | AppChange::Standby { .. }
-                | AppChange::NoStandby
-                | AppChange::Recover { .. } => Release::V0_7,
-                AppChange::Names(_)
-                | AppChange::ThinCopy { .. }
-                | AppChange::Update(Update::UseCopy { .. }) => Release::V0_9,
-                AppChange::Update(Update::Begin {
-                    give_up,
-                    long_running,
-                    ..
-                }) if !give_up.is_empty() || !long_running.is_empty() => Release::V0_9,
-                AppChange::Update(_) => Release::V0_8,
-            },
-        }
     }
 
     fn takes_space(&self) -> bool {

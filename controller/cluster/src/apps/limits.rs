@@ -10,7 +10,7 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use super::{App, Outline, place::Nodes};
-use crate::{nodes::NodePhase, state::versions::Release};
+use crate::nodes::NodePhase;
 
 /// The part of an [`Outline`] that limits access, apart from the addresses of ports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -45,18 +45,6 @@ impl Limits {
             "The app's names do not work, because service {service} is only on internal networks. Add a network without `internal: true` to it, or choose another port under Names.",
             service = port.service.as_str()
         ))
-    }
-}
-
-impl Outline {
-    /// Returns the first release that can hold the outline.
-    pub fn release(&self) -> Release {
-        let has_limits = !self.limits.is_empty() || self.ports().any(|port| port.address.is_some());
-        Release::newest([
-            Release::V0_7,
-            Release::V0_10.when(self.network_right.is_some()),
-            Release::V0_11.when(has_limits),
-        ])
     }
 }
 
@@ -102,8 +90,7 @@ pub(crate) fn missing_addresses(nodes: Nodes<'_>, app: &App) -> Option<[Message;
 /// Returns the app's warnings about its limits.
 pub(super) fn warnings(nodes: Nodes<'_>, app: &App) -> impl Iterator<Item = Message> {
     let home = nodes.state.node(app.home.node).map(|node| &node.facts);
-    let outdated = home
-        .filter(|home| app.outline.limits.separates_services && Release::of(&home.version) < Release::V0_11);
+    let outdated = home.filter(|home| app.outline.limits.separates_services && !home.is_current());
     let outdated = outdated.map(|home| {
         message!(
             "apps.networks-need-update",

@@ -63,12 +63,7 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    backup::Exclusions,
-    sealed::Sealed,
-    state::{State, versions::Release},
-    time::Moment,
-};
+use crate::{backup::Exclusions, sealed::Sealed, state::State, time::Moment};
 pub use action::{AppAction, AppChange};
 
 /// The replicated data about apps.
@@ -133,26 +128,6 @@ impl Apps {
     fn rolls_back_to(&self, generation: Generation) -> Option<&str> {
         let owns_copy = |app: &App| app.updates.earlier_copy() == Some(generation);
         self.iter().find(|(_, app)| owns_copy(app)).map(|(name, _)| name)
-    }
-
-    /// Returns the first release that can hold the apps.
-    pub fn release(&self) -> Release {
-        let has_updates = self.apps.values().any(|app| !app.updates.is_unused());
-        let has_exclusions = self.apps.values().any(|app| !app.exclusions.is_empty());
-        let unused = self
-            .unused()
-            .filter_map(UnusedCopy::edition)
-            .map(|edition| &edition.outline);
-        let outlines = self.apps.values().flat_map(|app| app.outlines()).chain(unused);
-        Release::newest([
-            Release::newest(outlines.map(Outline::release)),
-            Release::V0_7.when(self.have_existed),
-            Release::V0_8.when(has_updates || has_exclusions),
-            Release::V0_9.when(self.has_name_settings()),
-            Release::V0_9.when(self.labels_copies),
-            Release::V0_10.when(self.rescue.is_some() || self.unused().any(UnusedCopy::needs_v0_10)),
-            Release::V0_10.when(self.apps.values().any(|app| app.needs_v0_10())),
-        ])
     }
 
     /// Returns the volumes that were kept when an app with this name was removed.
@@ -275,7 +250,7 @@ impl App {
     }
 
     /// Returns the outlines of the app's current, incoming and earlier editions.
-    fn outlines(&self) -> impl Iterator<Item = &Outline> {
+    pub(crate) fn outlines(&self) -> impl Iterator<Item = &Outline> {
         let editions = self
             .updates
             .incoming()
@@ -283,15 +258,6 @@ impl App {
             .into_iter();
         let editions = editions.chain(self.updates.earlier.as_ref().map(|earlier| &earlier.edition));
         editions.map(|edition| &edition.outline).chain([&self.outline])
-    }
-
-    fn needs_v0_10(&self) -> bool {
-        let standby = self.standby.as_ref().and_then(|standby| standby.copy.as_ref());
-        let mut copies = standby.map(|(copy, _)| copy).into_iter().chain([&self.home]);
-        let incoming = self.updates.incoming();
-        self.grant.is_some()
-            || copies.any(|copy| copy.folder.is_some())
-            || incoming.is_some_and(|(incoming, _)| incoming.keeps_standby_copy)
     }
 
     /// The move in progress.

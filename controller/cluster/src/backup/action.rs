@@ -8,9 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     backup::{Exclusions, Item, Restoration},
     roles::{Permission, Requirement},
-    state::{
-        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
 };
 
 /// A change to backups.
@@ -125,16 +123,6 @@ impl FeatureAction for BackupAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::ChangeNodes)
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::Restore { items, .. } => items.iter().map(Item::release).fold(Release::V0_6, Release::max),
-            Self::NoteBackup { .. } => Release::V0_6,
-            Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => Release::V0_8,
-            Self::RecordAppBackup { .. } => Release::V0_9,
-            Self::TrackRestoration { .. } => Release::V0_11,
-        }
     }
 
     fn takes_space(&self) -> bool {

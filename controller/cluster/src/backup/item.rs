@@ -15,17 +15,13 @@ use crate::{
         data::earlier::EarlierFiles,
         secrets::SecretName,
         source::{SourceVersion, earlier::EarlierSources},
-        spec_release,
     },
     kv::Value,
     lessons::Lesson,
     packages::{Index, Lock, Wheel},
     sealed::Sealed,
     settings::SavedSetting,
-    state::{
-        flat_enum::{self, FlatEnum, variants},
-        versions::Release,
-    },
+    state::flat_enum::{self, FlatEnum, variants},
 };
 
 /// One entry of a backup, as the state stores it.
@@ -206,40 +202,6 @@ impl Item {
                 files.into_iter().collect()
             }
             _ => Vec::new(),
-        }
-    }
-
-    /// Returns the first release that can restore this item.
-    pub(super) fn release(&self) -> Release {
-        let kind = match self {
-            Self::Setting(setting) => setting.release(),
-            Self::Namespace { .. }
-            | Self::Lesson { .. }
-            | Self::User { .. }
-            | Self::Secret { .. }
-            | Self::Function(_) => Release::V0_6,
-            Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
-            Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
-                function.earlier_files.release().max(Release::V0_8)
-            }
-            Self::Class { lesson, .. } => lesson.release().max(Release::V0_8),
-            Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => Release::V0_8,
-            Self::ReviewedNamespace { .. } => Release::V0_10,
-        };
-        kind.max(self.contents_release())
-    }
-
-    /// Returns the first release that obeys the settings of this function or namespace.
-    pub(crate) fn contents_release(&self) -> Release {
-        match self {
-            // The protection may come from the function's namespace.
-            Self::ProtectedFunction(function) => spec_release(&function.spec).max(Release::V0_8),
-            Self::Function(function) | Self::FunctionWithData(function) => spec_release(&function.spec),
-            Self::Namespace { namespace, .. }
-            | Self::PupilNamespace { namespace, .. }
-            | Self::ReviewedNamespace { namespace, .. }
-            | Self::ProtectedNamespace { namespace, .. } => namespace.release(),
-            _ => Release::V0_1,
         }
     }
 }

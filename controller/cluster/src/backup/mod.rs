@@ -82,7 +82,7 @@ impl Item {
         }
     }
 
-    fn function(&self) -> Option<&SavedFunction> {
+    pub(crate) fn function(&self) -> Option<&SavedFunction> {
         match self {
             Self::Function(saved) | Self::FunctionWithData(saved) | Self::ProtectedFunction(saved) => {
                 Some(saved)
@@ -96,7 +96,7 @@ impl Item {
         self.function().is_some_and(|saved| saved.spec.image == image)
     }
 
-    fn namespace(&self) -> Option<(&String, &Namespace)> {
+    pub(crate) fn namespace(&self) -> Option<(&String, &Namespace)> {
         match self {
             Self::Namespace { name, namespace }
             | Self::PupilNamespace { name, namespace }

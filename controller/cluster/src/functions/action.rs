@@ -16,13 +16,10 @@ use crate::{
     functions::{
         data::FileChanges,
         secrets::{SecretName, is_global},
-        spec_release,
     },
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{
-        State, action::FeatureAction, apply::Change, command::Expect, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, command::Expect, outcome::Refusal},
 };
 
 /// A change to functions, images and secrets.
@@ -201,25 +198,6 @@ impl FeatureAction for FunctionAction {
             Self::CleanImages { .. } | Self::PutKey { .. } | Self::CompressSources { .. } => {
                 Requirement::global(Permission::ChangeNodes)
             }
-        }
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::PutFunction { spec, .. } => spec_release(spec),
-            Self::DeploySource { spec, .. } => spec_release(spec).max(Release::V0_6),
-            Self::RemoveFunction { .. }
-            | Self::PutImageFacts { .. }
-            | Self::PinImage { .. }
-            | Self::PutImage { .. }
-            | Self::RemoveImage { .. }
-            | Self::CleanImages { .. }
-            | Self::PutSecret { .. }
-            | Self::RemoveSecret { .. }
-            | Self::PutKey { .. } => Release::V0_1,
-            Self::ChangeSource { .. } => Release::V0_6,
-            Self::ChangeFiles { changes, .. } => changes.release(),
-            Self::CompressSources { .. } => Release::V0_8,
         }
     }
 

@@ -89,12 +89,6 @@ impl FileChanges {
         self.data.is_empty() && self.source.is_none() && self.restored.is_none()
     }
 
-    /// Returns the first release that can apply the changes.
-    pub(crate) fn release(&self) -> Release {
-        let is_new = self.replaced.is_some() || self.restored.is_some() || !self.origins.is_empty();
-        Release::V0_9.when(is_new || self.is_reset).max(Release::V0_8)
-    }
-
     /// Stores `file` at `path`, or deletes `path` if `file` is `None`. In both cases, any text file at that path is
     /// removed.
     pub fn set(&mut self, current: &SourceVersion, path: &str, file: Option<DataFile>) {

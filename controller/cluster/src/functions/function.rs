@@ -15,17 +15,8 @@ use crate::{
         fallback::Fallback,
         source::{SourceVersion, earlier::EarlierSources},
     },
-    state::{State, versions::Release},
+    state::State,
 };
-
-/// Returns the first release that obeys all of `spec`. Earlier releases store its annotations, but ignore them.
-pub(crate) fn spec_release(spec: &FunctionSpec) -> Release {
-    Release::newest([
-        Release::V0_7.when(spec.standalone_schedule),
-        Release::V0_8.when(spec.is_protected() || !spec.events.is_empty()),
-        Release::V0_11.when(!spec.lifted.is_empty() || spec.registry_only),
-    ])
-}
 
 /// The desired state of one function.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -166,14 +157,6 @@ impl Function {
         let mut sources = earlier.chain(&self.source).map(|version| &*version.source);
         tasks::is_task(&self.spec)
             || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
-    }
-
-    /// Returns the first release that can hold all versions of the function's source code and files.
-    pub(crate) fn source_release(&self) -> Release {
-        let in_use = self.source.iter().chain(self.older_sources.values());
-        Release::newest(in_use.map(|source| source.release()))
-            .max(self.earlier_sources.release())
-            .max(self.earlier_files.release())
     }
 
     /// Returns the size of all stored versions of the source code.

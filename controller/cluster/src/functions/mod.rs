@@ -13,5 +13,4 @@ mod suspension;
 
 pub use action::FunctionAction;
 pub use function::Function;
-pub(crate) use function::spec_release;
 pub use mobility::Mobility;

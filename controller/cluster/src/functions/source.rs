@@ -15,7 +15,7 @@ use similar::TextDiff;
 
 use crate::{
     functions::{Function, data::StoredFile},
-    state::{State, command::Actor, versions::Release},
+    state::{State, command::Actor},
 };
 
 /// The maximum number of stored versions of a function's source code. `apply` depends on this and the following limits,
@@ -90,12 +90,6 @@ impl SourceVersion {
             .iter()
             .map(|(name, stored)| (name.clone(), stored.file.clone()))
             .collect()
-    }
-
-    /// Returns the first release that can hold this version.
-    pub(crate) fn release(&self) -> Release {
-        let has_data = !self.data.is_empty() || self.saved_as.is_some() || self.by_run;
-        Release::V0_8.when(has_data).max(Release::V0_6)
     }
 }
 

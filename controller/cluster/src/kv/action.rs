@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     kv::KeyChanges,
     roles::Requirement,
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to the key-value store.
@@ -46,10 +46,6 @@ impl FeatureAction for KvAction {
             }
             Self::DeleteKeys { name, .. } => Requirement::functions_in([name.namespace()]),
         }
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_6
     }
 
     fn takes_space(&self) -> bool {

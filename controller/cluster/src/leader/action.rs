@@ -13,7 +13,6 @@ use crate::{
         action::FeatureAction,
         apply::{Change, Limits},
         outcome::Refusal,
-        versions::Release,
     },
 };
 
@@ -56,13 +55,6 @@ impl FeatureAction for LeaderAction {
         match self {
             Self::CheckpointTotals { .. } => Requirement::global(Permission::ChangeNodes),
             Self::Admitted { action, .. } => action.requirement(state),
-        }
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::CheckpointTotals { .. } => Release::V0_1,
-            Self::Admitted { action, .. } => action.release().max(Release::V0_7),
         }
     }
 

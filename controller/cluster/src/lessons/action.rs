@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     lessons::{ClassChange, Lesson, Pupil, entry::PictureSecret},
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to lessons.
@@ -141,14 +141,9 @@ pub enum LessonAction {
 }
 
 impl LessonAction {
-    /// Returns the action that starts `lesson`. Uses the older `StartLesson` variant unless the settings need version
-    /// 0.8.
+    /// Returns the action that starts `lesson`.
     pub fn start(code: String, lesson: Lesson) -> Self {
-        if lesson.release() >= Release::V0_8 {
-            Self::StartClass { code, lesson }
-        } else {
-            Self::StartLesson { code, lesson }
-        }
+        Self::StartClass { code, lesson }
     }
 
     /// Whether the action deletes personal data. If so, earlier log entries and snapshots must be removed from the
@@ -216,25 +211,6 @@ impl FeatureAction for LessonAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::Teach)
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::JoinLesson { pupil, .. } => pupil.release(),
-            Self::StartLesson { .. } | Self::PauseLesson { .. } | Self::EndLesson { .. } => Release::V0_6,
-            Self::StartClass { lesson, .. } => lesson.release().max(Release::V0_8),
-            Self::ChangeClass { change, .. } => Release::V0_11.when(change.is_shared).max(Release::V0_8),
-            Self::ExemptFromPause { .. }
-            | Self::DeleteClass { .. }
-            | Self::RenamePupil { .. }
-            | Self::RemovePupil { .. }
-            | Self::ApproveDevices { .. } => Release::V0_8,
-            Self::ForgetDevices { .. } | Self::SaveDrafts { .. } => Release::V0_9,
-            Self::UseDevice { .. }
-            | Self::LockDevices { .. }
-            | Self::CountGuess { .. }
-            | Self::EndFirstDay { .. } => Release::V0_11,
-        }
     }
 
     fn takes_space(&self) -> bool {

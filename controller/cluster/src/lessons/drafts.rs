@@ -16,7 +16,7 @@ pub use pending::{DraftError, PendingDrafts};
 
 use crate::{
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// The unsaved code of one function on one device.
@@ -116,10 +116,6 @@ impl FeatureAction for DraftAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::Teach)
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_8
     }
 
     fn takes_space(&self) -> bool {

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 pub use action::LessonAction;
 pub use settings::ClassChange;
 
-use crate::state::{State, versions::Release};
+use crate::state::State;
 use drafts::Draft;
 use entry::PictureSecret;
 use progress::Progress;
@@ -81,18 +81,6 @@ pub struct Lesson {
     pub tasks: Vec<FunctionName>,
 }
 
-impl Lesson {
-    /// Returns the first release that can hold the lesson.
-    pub(crate) fn release(&self) -> Release {
-        let is_class = self.is_closed || self.is_private || self.is_joining_closed || !self.tasks.is_empty();
-        Release::newest([
-            Release::V0_6,
-            Release::V0_8.when(is_class),
-            Release::V0_11.when(self.is_shared || self.is_first_day_over),
-        ])
-    }
-}
-
 /// A pupil, who owns one namespace in a lesson. The pupil's user account has the same name as the namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pupil {
@@ -125,27 +113,6 @@ pub struct Pupil {
     /// delivered again after the pupil has deleted it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub tasks: BTreeSet<String>,
-}
-
-impl Pupil {
-    /// Returns the first release that can hold the pupil's data.
-    pub(crate) fn release(&self) -> Release {
-        let has_class_data = !self.devices.is_empty()
-            || !self.drafts.is_empty()
-            || !self.progress.is_empty()
-            || !self.tasks.is_empty();
-        Release::newest([
-            Release::V0_6,
-            Release::V0_8.when(has_class_data),
-            Release::V0_10.when(!self.reviews.is_empty()),
-            self.sign_in_release(),
-        ])
-    }
-
-    /// Returns the first release that obeys the pupil's pictures and locked devices.
-    pub(crate) fn sign_in_release(&self) -> Release {
-        Release::V0_11.when(self.pictures.is_some() || !self.locked_devices.is_empty())
-    }
 }
 
 impl State {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Merge;
 use crate::{
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change that moves work between namespaces.
@@ -31,10 +31,6 @@ impl FeatureAction for MergeAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::Teach)
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_8
     }
 }
 

@@ -12,9 +12,7 @@ use crate::{
     nodes::{Authority, NodePhase, autopilot::ControllerPreference},
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{
-        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
 };
 
 /// A change to nodes and membership.
@@ -240,30 +238,6 @@ impl FeatureAction for NodeAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::ChangeNodes)
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::Found { .. }
-            | Self::AdmitNode { .. }
-            | Self::RefuseNode { .. }
-            | Self::NoteAttempt { .. }
-            | Self::SetController { .. }
-            | Self::SetControllerPreference { .. }
-            | Self::WantControllers { .. }
-            | Self::NameNode { .. }
-            | Self::UpdateFacts { .. }
-            | Self::MarkNode { .. }
-            | Self::Cordon { .. }
-            | Self::AllowDevices { .. }
-            | Self::RemoveNode { .. }
-            | Self::ReplaceNode { .. }
-            | Self::Lead { .. }
-            | Self::PutAuthority { .. }
-            | Self::Identify { .. }
-            | Self::Dissolve { .. } => Release::V0_1,
-            Self::DrainNode { .. } | Self::Power { .. } => Release::V0_6,
-        }
     }
 
     fn takes_space(&self) -> bool {

@@ -12,9 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     packages::{Index, Lock, Wheel},
     roles::{Permission, Requirement},
-    state::{
-        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
 };
 
 /// A change to Python packages.
@@ -112,10 +110,6 @@ impl FeatureAction for PackageAction {
                 Requirement::global(Permission::ChangeNodes)
             }
         }
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_7
     }
 
     fn takes_space(&self) -> bool {

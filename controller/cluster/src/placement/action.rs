@@ -11,9 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     placement::{FunctionPrecondition, PhaseChange, Placement, Preconditions},
     roles::{Permission, Requirement},
-    state::{
-        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
 };
 
 /// A change to the number and placement of replicas.
@@ -110,20 +108,6 @@ impl FeatureAction for PlacementAction {
                 Requirement::functions_in([name.namespace()])
             }
             Self::Assign { .. } | Self::ReplicaPhases { .. } => Requirement::global(Permission::ChangeNodes),
-        }
-    }
-
-    fn release(&self) -> Release {
-        let is_fallback = |relies_on: &Preconditions, placement: &Placement| {
-            let function = relies_on.functions.get(&placement.function);
-            function.is_some_and(|function| function.version != placement.version)
-        };
-        match self {
-            Self::Assign { relies_on, place, .. } if place.iter().any(|one| is_fallback(relies_on, one)) => {
-                Release::V0_10
-            }
-            Self::ScaleFunction { .. } | Self::Assign { .. } | Self::ReplicaPhases { .. } => Release::V0_1,
-            Self::Rescale { .. } => Release::V0_6,
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     queue::events::Subject,
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to problems or notifications.
@@ -98,10 +98,6 @@ impl FeatureAction for ProblemAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::ChangeNodes)
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_8
     }
 }
 

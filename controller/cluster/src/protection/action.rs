@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::users::User,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change that affects the retained access rules.
@@ -88,17 +88,6 @@ impl FeatureAction for ProtectionAction {
                 Requirement::global(Permission::ChangeNodes)
             }
             Self::ChangePassword { .. } => Requirement::global(Permission::ChangeUsers),
-        }
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::RemoveRestrictedFunction { .. }
-            | Self::NoteKeptRules { .. }
-            | Self::RevokeUnclaimedGrants {} => Release::V0_11,
-            Self::RemoveProtectedFunction { .. } | Self::ForgetRules { .. } | Self::ChangePassword { .. } => {
-                Release::V0_9
-            }
         }
     }
 }

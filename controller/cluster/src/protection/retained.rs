@@ -21,7 +21,7 @@ use crate::{
         shares::{Resource, settings_bytes, share},
         users::User,
     },
-    state::{State, apply::Change, command::Expect, outcome::Refusal, versions::Release},
+    state::{State, apply::Change, command::Expect, outcome::Refusal},
 };
 
 /// The room for the rules of all removed functions. Most count as 1 KiB.
@@ -46,7 +46,7 @@ pub(super) struct RemovedRules {
     pub(super) removed: Revision,
     /// A spec with only the rules.
     pub(super) spec: Arc<FunctionSpec>,
-    /// Whether `apply` passes on all limits. For a removal that release 0.10 can read, it passes on only pinned rules.
+    /// Whether `apply` passes on all limits. After [`ProtectionAction::RemoveProtectedFunction`], it passes on only pinned rules.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_complete: bool,
 }
@@ -56,12 +56,9 @@ impl Retained {
         self.functions.is_empty() && self.tokens.is_empty()
     }
 
-    /// Returns the first release that can hold these rules.
-    pub(crate) fn release(&self) -> Release {
-        Release::newest([
-            Release::V0_9.when(!self.is_empty()),
-            Release::V0_11.when(self.functions.values().any(|rules| rules.is_complete)),
-        ])
+    /// Whether any removed function passes on all its limits.
+    pub(crate) fn has_complete_rules(&self) -> bool {
+        self.functions.values().any(|rules| rules.is_complete)
     }
 
     pub(crate) fn forget_function(&mut self, name: &FunctionName) {
@@ -98,16 +95,15 @@ impl State {
         }
     }
 
-    /// Replaces an action that would discard rules with one that retains them. `is_supported` reports whether all
-    /// controllers run a release. Rules are not discarded for the sake of older controllers, so a removal may have to
-    /// wait for their update.
-    pub fn retaining_rules(&self, mut action: Action, is_supported: impl Fn(Release) -> bool) -> Action {
+    /// Replaces an action that would discard rules with one that retains them. Rules are not discarded for the sake
+    /// of controllers that are not current, so a removal may have to wait for their update.
+    pub fn retaining_rules(&self, mut action: Action, controllers_are_current: impl Fn() -> bool) -> Action {
         match &mut action {
             Action::Function(FunctionAction::RemoveFunction { name }) => {
                 let function = self.function(name).filter(|function| function.spec.has_rules());
                 if let Some(function) = function {
                     let (name, forget) = (name.clone(), self.displaced_rules(&function.spec));
-                    if function.spec.egress().is_some() || is_supported(Release::V0_11) {
+                    if function.spec.egress().is_some() || controllers_are_current() {
                         return ProtectionAction::RemoveRestrictedFunction { name, forget }.into();
                     }
                     if forget.is_empty() {
@@ -118,7 +114,7 @@ impl State {
             Action::Function(
                 FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
             ) => {
-                // Release 0.10 cannot read `lifted`, which is needed only to keep `apply` from passing rules on.
+                // `lifted` makes the action new, and is needed only to keep `apply` from passing rules on.
                 let removed = self.retained.functions.get(&spec.name);
                 let inherits = self.function(&spec.name).is_none()
                     && removed.is_some_and(|rules| rules.is_complete || !rules.spec.pinned.is_empty());
@@ -135,7 +131,7 @@ impl State {
                     .users
                     .get(name)
                     .is_some_and(|old| old.password_hash != user.password_hash);
-                if is_new && !self.granted_tokens(name).is_empty() && is_supported(Release::V0_9) {
+                if is_new && !self.granted_tokens(name).is_empty() {
                     let (name, user) = (name.clone(), user.clone());
                     return ProtectionAction::ChangePassword { name, user }.into();
                 }

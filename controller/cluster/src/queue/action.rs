@@ -13,9 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     queue::QueuedCall,
     roles::{Permission, Requirement},
-    state::{
-        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
-    },
+    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
 };
 
 /// A change to queued calls and MQTT subscriptions.
@@ -118,14 +116,6 @@ impl FeatureAction for QueueAction {
             Self::QueueEvents { .. } | Self::RecordMqtt { .. } => {
                 Requirement::global(Permission::ChangeNodes)
             }
-        }
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::QueueCalls { .. } | Self::SettleCalls { .. } | Self::RetryCalls { .. } => Release::V0_6,
-            Self::RecordMqtt { .. } => Release::V0_7,
-            Self::QueueEvents { .. } => Release::V0_8,
         }
     }
 

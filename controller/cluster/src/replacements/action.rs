@@ -9,7 +9,7 @@ use super::{Contents, Replacement};
 use crate::{
     nodes::NodePhase,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to a replacement. Each can safely be repeated.
@@ -59,10 +59,6 @@ impl FeatureAction for ReplacementAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::ChangeNodes)
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_9
     }
 }
 

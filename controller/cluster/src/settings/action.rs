@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     roles::{Permission, Requirement},
     settings::{https::HttpsChange, sticks::StickBackups},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to settings.
@@ -109,21 +109,6 @@ impl FeatureAction for SettingsAction {
             | Self::SetLocalName { .. }
             | Self::ChangeHttps { .. } => Permission::ChangeNodes,
         })
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::SetLights { .. } => Release::V0_1,
-            Self::SetSleep { .. }
-            | Self::SetGateway { .. }
-            | Self::SetStickBackups { .. }
-            | Self::SetPortalName { .. }
-            | Self::SetTimeZone { .. }
-            | Self::SetShowCode { .. }
-            | Self::ChangeHttps { .. } => Release::V0_6,
-            Self::SetJobLimits { .. } => Release::V0_7,
-            Self::SetRunLimits { .. } | Self::SetLocalName { .. } => Release::V0_8,
-        }
     }
 }
 

@@ -18,7 +18,7 @@ pub use saved::SavedSetting;
 use serde::{Deserialize, Serialize};
 use sticks::StickBackups;
 
-use crate::state::{State, versions::Release};
+use crate::state::State;
 
 /// The stored settings.
 ///
@@ -57,17 +57,6 @@ pub(crate) struct Settings {
 
 fn is_default<T: Default + PartialEq>(setting: &T) -> bool {
     *setting == T::default()
-}
-
-impl Settings {
-    /// Returns the first release that can hold the settings that are newer than 0.6.
-    pub(crate) fn release(&self) -> Release {
-        Release::newest([
-            Release::V0_7.when(!is_default(&self.job_limits)),
-            Release::V0_8.when(self.local_name.is_some() || !is_default(&self.run_limits)),
-            Release::V0_11.when(self.https.only_pending),
-        ])
-    }
 }
 
 impl State {

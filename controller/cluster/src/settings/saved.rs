@@ -18,7 +18,7 @@ use crate::{
         https::{HttpsChange, SealedChain},
         sticks::StickBackups,
     },
-    state::{State, apply::Change, versions::Release},
+    state::{State, apply::Change},
 };
 
 /// A setting in a backup.
@@ -98,24 +98,6 @@ impl SavedSetting {
             Self::Heartbeat(_) => "heartbeat",
             Self::MutedProblems(_) => "muted-problems",
             Self::HttpsOnly(_) => "https-only",
-        }
-    }
-
-    /// Returns the first release that can restore this setting.
-    pub(crate) fn release(&self) -> Release {
-        match self {
-            Self::Gateway(_)
-            | Self::Lights(_)
-            | Self::Sleep(_)
-            | Self::Sticks(_)
-            | Self::PortalName(_)
-            | Self::TimeZone(_)
-            | Self::Certificate(_) => Release::V0_6,
-            Self::JobLimits(_) => Release::V0_7,
-            Self::RunLimits(_) | Self::Receiver(_) | Self::Heartbeat(_) | Self::MutedProblems(_) => {
-                Release::V0_8
-            }
-            Self::HttpsOnly(_) => Release::V0_11,
         }
     }
 

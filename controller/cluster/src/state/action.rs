@@ -17,7 +17,6 @@ use crate::{
         apply::Change,
         flat_enum::{self, FlatEnum, variants},
         outcome::Refusal,
-        versions::Release,
     },
 };
 
@@ -30,9 +29,6 @@ pub(crate) trait FeatureAction: fmt::Display {
 
     /// Returns the rights that a user needs for the action.
     fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a>;
-
-    /// Returns the first release whose controllers can read this action, including every field that it uses.
-    fn release(&self) -> Release;
 
     /// See [`Action::takes_space`].
     fn takes_space(&self) -> bool {
@@ -136,11 +132,6 @@ impl Action {
     /// actions that release space or keep the bramble running.
     pub fn takes_space(&self) -> bool {
         self.feature().takes_space()
-    }
-
-    /// Returns the first release whose controllers can read the whole action.
-    pub(crate) fn release(&self) -> Release {
-        self.feature().release()
     }
 
     pub(crate) fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a> {

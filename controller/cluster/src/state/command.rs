@@ -5,10 +5,10 @@
 
 use std::fmt;
 
-use api::{Timestamp, encoding::versioned::Versioned};
+use api::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, state::versions::Release};
+use crate::Action;
 
 /// One change to the state, as it is stored in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -19,17 +19,6 @@ pub struct Command {
     pub actor: Actor,
     /// The change.
     pub action: Action,
-}
-
-impl Versioned for Command {
-    const NAME: &'static str = "command";
-    const VERSION: u32 = 1;
-    const NEWEST: u32 = Release::CURRENT.command_version();
-    const EXACT: bool = true;
-
-    fn version(&self) -> u32 {
-        self.action.envelope_release().command_version()
-    }
 }
 
 impl Command {

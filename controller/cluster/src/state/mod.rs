@@ -9,10 +9,10 @@ pub mod activity;
 pub(crate) mod apply;
 pub mod command;
 pub(crate) mod flat_enum;
-mod format;
 pub(crate) mod limit;
 pub(crate) mod message_ids;
 pub mod outcome;
+pub mod release;
 pub mod versions;
 
 use std::{
@@ -120,7 +120,7 @@ pub struct State {
     pub(crate) problems: Arc<Problems>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) replacements: Vec<Replacement>,
-    /// A 0.10 controller drops this field, after which the owner has to select what an interrupted restore has left out.
+    /// The restore in progress. If a controller drops this field, the owner has to select what is still missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restoration: Option<Restoration>,
     #[serde(flatten)]

@@ -80,28 +80,6 @@ impl Release {
     }
 }
 
-impl Action {
-    /// Returns the release that the command's envelope names.
-    ///
-    /// From 0.9 on, this is the action's release. Releases 0.7 and 0.8 raised the version only for fields that an older
-    /// controller would have ignored, so only the actions that hold such fields raise it.
-    pub fn envelope_release(&self) -> Release {
-        let release = self.release();
-        match self {
-            _ if release > Release::V0_8 => release,
-            Self::Access(_)
-            | Self::Function(FunctionAction::PutFunction { .. } | FunctionAction::DeploySource { .. }) => {
-                release
-            }
-            Self::Backup(BackupAction::Restore { items, .. }) => {
-                Release::newest(items.iter().map(Item::contents_release))
-            }
-            Self::Leader(LeaderAction::Admitted { action, .. }) => action.envelope_release(),
-            _ => Release::V0_1,
-        }
-    }
-}
-
 /// Returns the names of the controllers that run a release older than `first`.
 pub fn controllers_before(state: &State, first: Release) -> Vec<&str> {
     let controllers = state.nodes().values().filter(|node| node.controller);

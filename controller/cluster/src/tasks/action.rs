@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A task, and the pupils who have enough storage left for a copy. `apply` skips any pupil who can no longer receive
@@ -114,14 +114,6 @@ impl FeatureAction for TaskAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::Teach)
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::HandOutTask { .. } | Self::DeliverTasks { .. } | Self::WithdrawTask { .. } => Release::V0_8,
-            Self::ExemptHandouts {} | Self::MarkHandouts { .. } | Self::RedeliverTask { .. } => Release::V0_9,
-            Self::RenameAndDeliver { .. } => Release::V0_10,
-        }
     }
 
     fn takes_space(&self) -> bool {

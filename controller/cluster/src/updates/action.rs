@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
     updates::UpdateChange,
 };
 
@@ -32,15 +32,6 @@ impl FeatureAction for UpdateAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::ChangeNodes)
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::ChangeUpdate {
-                change: UpdateChange::StartSystem { .. },
-            } => Release::V0_7,
-            Self::ChangeUpdate { .. } => Release::V0_6,
-        }
     }
 }
 

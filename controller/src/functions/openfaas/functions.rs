@@ -26,7 +26,7 @@ use cluster::{
         visibility::{Audience, Private, may_view_function},
     },
     functions::{secrets::SecretName, source},
-    state::{command::Expect, versions::Release},
+    state::command::Expect,
     views,
 };
 use http::StatusCode;
@@ -200,7 +200,7 @@ async fn save(
     };
     bramble.change(&signed_in.user, action).await?;
     let deployed = report(bramble, &before, &name, &kept);
-    if !kept.is_empty() && bramble.all_controllers_have(Release::V0_11) {
+    if !kept.is_empty() && bramble.controllers_are_current() {
         // The deployment has succeeded, even if its note cannot be stored.
         let note = ProtectionAction::NoteKeptRules { name, kept };
         _ = bramble.change(&signed_in.user, note).await;

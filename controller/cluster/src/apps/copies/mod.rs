@@ -82,11 +82,6 @@ impl UnusedCopy {
         self.label.as_ref()?.on_disk.as_deref()
     }
 
-    pub(super) fn needs_v0_10(&self) -> bool {
-        self.location.folder.is_some()
-            || matches!(self.origin(), Some(Origin::IncompleteMove | Origin::Found))
-    }
-
     /// Whether an admin must supply a definition before the copy can be used. One from 0.8 can run its app's current one.
     fn needs_project(&self, apps: &Apps) -> bool {
         self.edition().is_none() && (self.origin() == Some(Origin::Found) || apps.get(&self.app).is_none())

@@ -17,7 +17,7 @@ use super::{is_code, origins::Origins};
 use crate::{
     Moment,
     functions::source::SourceVersion,
-    state::{State, command::Actor, versions::Release},
+    state::{State, command::Actor},
 };
 pub use action::EarlierFilesAction;
 
@@ -155,10 +155,6 @@ pub struct EarlierFiles {
 impl EarlierFiles {
     pub(crate) fn is_unused(&self) -> bool {
         *self == Self::default()
-    }
-
-    pub(crate) fn release(&self) -> Release {
-        Release::V0_9.when(!self.is_unused())
     }
 
     /// Returns the set with this id.

@@ -9,7 +9,7 @@ use super::Stage;
 use crate::{
     Action, FunctionAction,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to a function's [`super::Fallback`].
@@ -90,10 +90,6 @@ impl FeatureAction for FallbackAction {
             Self::KeepFallback { action, .. } => action.requirement(state),
             Self::JudgeUpdate { .. } => Requirement::global(Permission::ChangeNodes),
         }
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_10
     }
 
     fn takes_space(&self) -> bool {

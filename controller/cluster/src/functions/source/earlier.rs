@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::{MAX_VERSIONS_BYTES, SourceVersion, bytes};
 use crate::{
     FunctionAction,
-    state::{State, apply::Change, versions::Release},
+    state::{State, apply::Change},
 };
 
 /// The amount of source code that one command compresses, limited so that applying it does not stall a slow Pi.
@@ -85,14 +85,6 @@ impl EarlierSources {
         match self {
             Self::Plain(versions) => bytes(versions),
             Self::Compressed { bytes, .. } => *bytes,
-        }
-    }
-
-    /// Returns the first release that can hold these versions.
-    pub(crate) fn release(&self) -> Release {
-        match self {
-            Self::Plain(versions) => Release::newest(versions.iter().map(|version| version.release())),
-            Self::Compressed { .. } => Release::V0_8,
         }
     }
 

@@ -9,7 +9,7 @@ use super::Progress;
 use crate::{
     lessons::Pupil,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to pupils' results.
@@ -39,10 +39,6 @@ impl FeatureAction for ProgressAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::Teach)
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_8
     }
 
     fn takes_space(&self) -> bool {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Review;
 use crate::{
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to the review of a pupil's answer. It leaves no entry in the activity list, which classmates can read.
@@ -42,10 +42,6 @@ impl FeatureAction for ReviewAction {
 
     fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
         Requirement::global(Permission::Teach)
-    }
-
-    fn release(&self) -> Release {
-        Release::V0_10
     }
 
     fn takes_space(&self) -> bool {

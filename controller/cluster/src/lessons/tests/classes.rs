@@ -20,7 +20,6 @@ use crate::{
     },
     memory::pools::pools,
     queue::QueuedCall,
-    state::versions::Release,
     testing::{World, bramble, moment, name, refused},
 };
 
@@ -246,7 +245,7 @@ fn only_a_class_that_the_teacher_shared_stays_public() {
     let world = changed(world, r#"{"private":false}"#);
     let world = changed(world, r#"{"title":"8b"}"#);
     assert_eq!(defaults::make_private(&world.state), None);
-    assert_eq!(world.state.release(), Release::V0_11);
+    assert!(world.state.has_new_data());
     assert!(!changed(world, r#"{"private":true}"#).state.lessons()[CODE].is_shared);
 }
 
@@ -383,24 +382,4 @@ fn removing_a_pupil_keeps_unrelated_events() {
     };
     let world = world.does(join("was", "was")).does(remove);
     assert_eq!(world.state.activity().count(), before + 1);
-}
-
-#[test]
-fn restoring_private_classes_or_pupil_devices_requires_version_0_8() {
-    let restore = |state: &State| {
-        Action::from(BackupAction::Restore {
-            revision: state.revision(),
-            items: backup::items(state),
-        })
-    };
-    assert_eq!(restore(&lesson().state).release(), Release::V0_6);
-    for world in [
-        changed(lesson(), r#"{"private":true}"#),
-        lesson().does(approve("tablet")),
-    ] {
-        assert_eq!(restore(&world.state).release(), Release::V0_8);
-        let restored = bramble().does(restore(&world.state)).state;
-        assert_eq!(restored.lessons(), world.state.lessons());
-        assert_eq!(restored.pupil("zoe"), world.state.pupil("zoe"));
-    }
 }

@@ -36,7 +36,7 @@ fn remove(function: &str) -> Action {
 }
 
 fn request(world: World, action: Action) -> World {
-    let action = world.state.retaining_rules(action, |_| true);
+    let action = world.state.retaining_rules(action, || true);
     world.does(action)
 }
 
@@ -150,19 +150,14 @@ fn explicit_value_opens_the_name_of_a_removed_function() {
     assert_eq!(annotations(&world, DOOR), json!({}));
     let event = world.state.activity().next_back().unwrap();
     assert!(event.text.contains("no longer protected"));
-    assert!(world.state.release() < Release::V0_11);
+    assert!(!world.state.has_new_data());
 }
 
 #[test]
 fn only_a_network_limit_makes_a_removal_wait_for_older_controllers() {
     let world = home().does(put("gate", &json!({"bramble.egress": "none"})));
     let lift = put(DOOR, &json!({"bramble.auth": "optional"})).into();
-    let needs_update = |action| {
-        let action = world
-            .state
-            .retaining_rules(action, |release| release < Release::V0_11);
-        action.release() == Release::V0_11
-    };
+    let needs_update = |action| world.state.retaining_rules(action, || false).is_new();
     assert_eq!(
         [remove(DOOR), lift, remove("gate")].map(needs_update),
         [false, false, true]

@@ -9,7 +9,6 @@ use cluster::{
     Action, AppAction,
     apps::{AppChange, Outline, orders::orders, view},
     sealed::Sealed,
-    state::versions::Release,
 };
 
 use super::{Leader, card, facts, harness::assert_contains, outline, pi, problems::Watch};
@@ -67,9 +66,9 @@ fn bound_port_is_hidden_from_older_nodes_and_from_the_names() {
         (0, 1)
     );
     assert_eq!(route.web_target("shop"), None);
-    assert_eq!(leader.state.release(), Release::V0_11);
+    assert!(leader.state.has_new_data());
     let put = leader.put("other", publishing(Some("10.0.0.3")), card(2));
-    assert_eq!(Action::from(put).envelope_release(), Release::V0_11);
+    assert!(Action::from(put).is_new());
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use api::{
     FunctionName, Revision, SessionId, Timestamp,
-    encoding::versioned::Versioned as _,
     v1::{Picture, Pictures},
 };
 use cluster::{
@@ -88,7 +87,6 @@ fn classes_match_their_golden_files() {
     ] {
         state.apply(command(kind, action)).into_result().unwrap();
     }
-    assert_eq!(state.version(), 7);
     matches_golden("state-class", &state);
     command(
         "restore",
@@ -189,19 +187,18 @@ fn shared_classes_and_pictures_match_their_golden_files() {
         ("end-first-day", LessonAction::EndFirstDay { code: code() }),
     ] {
         let command = command(kind, action);
-        assert_eq!(command.version(), 6, "{kind}");
         state.apply(command).into_result().unwrap();
     }
-    assert_eq!(state.version(), 10);
+    assert!(state.has_new_data());
     matches_golden("state-class-pictures", &state);
     let restores = items(&state).into_iter().map(|item| BackupAction::Restore {
         revision: Revision(42),
         items: vec![item],
     });
-    let versions = restores.map(|restore| Command::by_user("admin", AT, restore).version());
+    let are_new = restores.map(|restore| cluster::Action::from(restore).is_new());
     assert_eq!(
-        Vec::from_iter(versions),
-        [6, 6, 1],
+        Vec::from_iter(are_new),
+        [true, true, false],
         "the namespace, the class and the user"
     );
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{
     Timestamp,
-    encoding::versioned::{Versioned as _, decode, encode},
+    encoding::versioned::{decode, encode},
 };
 use cluster::{Command, FunctionAction, State, state::command::Expect};
 
@@ -34,7 +34,6 @@ fn compressed_source_code_matches_its_golden_files() {
     let compress = Command::by_bramble(AT, FunctionAction::CompressSources { names: vec![name()] });
     matches_golden("command-compress-sources", &compress);
     state.apply(compress).into_result().unwrap();
-    assert_eq!(state.version(), 7);
     matches_golden("state-compressed", &state);
 
     assert_eq!(versions(&decode(&encode(&state)).unwrap()), before);

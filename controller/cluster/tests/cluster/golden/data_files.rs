@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Revision, Timestamp, encoding::versioned::Versioned as _, functions::source::DataFile};
+use api::{Revision, Timestamp, functions::source::DataFile};
 use cluster::{
     BackupAction, Command, FunctionAction, State, backup::items, functions::data::FileChanges,
     state::command::Expect,
@@ -46,7 +46,6 @@ fn data_files_match_their_golden_files() {
         matches_golden(&format!("command-data-{kind}"), &command);
         state.apply(command).into_result().unwrap();
     }
-    assert_eq!(state.version(), 7);
     matches_golden("state-data-files", &state);
     let restore = BackupAction::Restore {
         revision: Revision(42),

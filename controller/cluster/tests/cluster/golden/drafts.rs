@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, encoding::versioned::Versioned as _};
+use api::Timestamp;
 use cluster::{
     Action, Command, DraftAction, LessonAction, State,
     lessons::{Lesson, Pupil, drafts::Draft},
@@ -48,6 +48,5 @@ fn drafts_match_their_golden_files() {
             .into_result()
             .unwrap();
     }
-    assert_eq!(state.version(), 7);
     matches_golden("state-drafts", &state);
 }

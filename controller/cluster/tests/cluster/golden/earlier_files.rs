@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{
-    Revision, Timestamp, encoding::versioned::Versioned as _, functions::source::DataFile,
-    v1::EarlierFilesCause,
-};
+use api::{Revision, Timestamp, functions::source::DataFile, v1::EarlierFilesCause};
 use cluster::{
     Action, BackupAction, Command, EarlierFilesAction, FunctionAction, State,
     backup::items,
@@ -17,7 +14,6 @@ use super::{matches_golden, name, source, spec};
 
 fn apply(state: &mut State, kind: &str, action: impl Into<Action>) {
     let command = Command::by_user("ada", Timestamp::from_millis(1_795_228_830_000), action);
-    assert_eq!(command.version(), 4);
     matches_golden(&format!("command-earlier-files-{kind}"), &command);
     state.apply(command).into_result().unwrap();
 }
@@ -55,7 +51,6 @@ fn earlier_files_match_their_golden_files() {
         "unsaved",
         EarlierFilesAction::ReportUnsavedRun { name: name() },
     );
-    assert_eq!(state.version(), 8);
     matches_golden("state-earlier-files", &state);
     let restore = BackupAction::Restore {
         revision: Revision(42),

@@ -1,6 +1,6 @@
 //! Golden files for volumes that are excluded from backups.
 
-use api::{Generation, NodeId, Timestamp, apps::sync::Task, encoding::versioned::Versioned as _};
+use api::{Generation, NodeId, Timestamp, apps::sync::Task};
 use cluster::{
     Action, AppAction, BackupAction, Command, NodeAction, State,
     apps::{AppChange, orders::orders},
@@ -62,7 +62,6 @@ fn backup_exclusions_match_their_golden_files() {
     matches_golden("command-record-app-backup", &record);
     state.apply(record).into_result().unwrap();
     matches_golden("state-app-backup", &state);
-    assert_eq!(state.version(), 7);
     assert_eq!(orders(&state, id).copies[&home].task, Task::Keep);
 
     let mut redeploy = put("shop", 3306, false);
@@ -75,7 +74,8 @@ fn backup_exclusions_match_their_golden_files() {
         state.apply(command).into_result().unwrap();
     }
     assert_eq!(orders(&state, id).copies[&home].task, Task::Run { leased: false });
-    assert_eq!(state.version(), 7, "a deployment keeps the lasting exclusion");
+    let is_excluded = |state: &State| !state.apps().get("shop").unwrap().exclusions.is_empty();
+    assert!(is_excluded(&state), "a deployment keeps the lasting exclusion");
     state.apply(exclude(false)).into_result().unwrap();
-    assert_eq!(state.version(), 6);
+    assert!(!is_excluded(&state));
 }

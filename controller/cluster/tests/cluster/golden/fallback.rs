@@ -1,6 +1,6 @@
 //! Golden files for the fallback of a function's update.
 
-use api::{Message, Timestamp, encoding::versioned::Versioned as _};
+use api::{Message, Timestamp};
 use cluster::{Action, Command, FallbackAction, State, functions::fallback::Stage};
 
 use super::{commands::put, matches_golden, name, spec};
@@ -24,15 +24,18 @@ fn fallback_matches_its_golden_files() {
     let fail = judge(Some(Stage::Failed), "it exited with code 1", Some(spec("c")));
     for (kind, action) in [("keep", keep), ("judge", fail)] {
         let command = command(action.into());
-        assert_eq!(command.version(), 5);
         matches_golden(&format!("command-fallback-{kind}"), &command);
         state.apply(command).into_result().unwrap();
     }
-    assert_eq!(state.version(), 9);
     matches_golden("state-fallback", &state);
     state
         .apply(command(judge(None, "", None).into()))
         .into_result()
         .unwrap();
-    assert_eq!(state.version(), 1);
+    assert!(
+        state
+            .functions()
+            .values()
+            .all(|function| function.fallback.is_none())
+    );
 }

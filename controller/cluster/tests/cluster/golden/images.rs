@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, Timestamp, encoding::versioned::Versioned as _};
+use api::{FunctionSpec, Timestamp};
 use cluster::{Action, Command, FunctionAction, State, state::command::Expect};
 
 use super::matches_golden;
@@ -20,5 +20,5 @@ fn the_limit_on_an_image_is_stored() {
     matches_golden("command-put-function-registry-only", &command);
     let mut state = State::default();
     state.apply(command).into_result().unwrap();
-    assert_eq!(state.version(), 10);
+    assert!(state.has_new_data());
 }

@@ -62,7 +62,7 @@ fn name() -> FunctionName {
 }
 
 fn facts() -> Box<NodeFacts> {
-    Box::new(fixtures::facts())
+    Box::new(fixtures::golden_facts())
 }
 
 fn spec(env: &str) -> Arc<FunctionSpec> {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{Cpu, Memory, Quota, SessionId, Timestamp, encoding::versioned::Versioned as _};
+use api::{Cpu, Memory, Quota, SessionId, Timestamp};
 use cluster::{
     AccessAction, Action, Command, LessonAction, Outcome, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
@@ -193,11 +193,10 @@ fn function_stays_exempt_from_a_lesson_pause_until_the_lesson_ends() {
     matches_golden("command-exempt-from-pause", &command);
     state.apply(command);
     matches_golden("state-exempt-from-pause", &state);
-    assert_eq!(state.version(), 7);
     let code = "silver-otter".to_owned();
     state.apply(Command::by_bramble(
         AT,
         LessonAction::EndLesson { code, keep: true },
     ));
-    assert_eq!(state.version(), 3);
+    assert!(serde_json::json!(state).get("exempt_from_pause").is_none());
 }

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use api::{
-    Message, NodeId, Revision, Timestamp, encoding::versioned::Versioned as _, nodes::sensors::Severity,
-    problems::NotificationFormat,
-};
+use api::{Message, NodeId, Revision, Timestamp, nodes::sensors::Severity, problems::NotificationFormat};
 use cluster::{
     BackupAction, Command, ProblemAction, State,
     backup::items,
@@ -54,14 +51,13 @@ fn problems_match_their_golden_files() {
         problem: problem("no-spare-controller"),
         always: true,
     });
-    for (name, action, version) in [
+    for (name, action) in [
         (
             "record",
             ProblemAction::RecordProblems {
                 began,
                 ended: vec!["backup-overdue".to_owned()],
             },
-            1,
         ),
         (
             "backup",
@@ -69,15 +65,13 @@ fn problems_match_their_golden_files() {
                 node: witness,
                 failure,
             },
-            1,
         ),
-        ("receiver", ProblemAction::SetReceiver { receiver }, 7),
+        ("receiver", ProblemAction::SetReceiver { receiver }),
         (
             "heartbeat",
             ProblemAction::SetHeartbeat {
                 url: Some(sealed("heartbeat")),
             },
-            7,
         ),
         (
             "outage",
@@ -85,22 +79,19 @@ fn problems_match_their_golden_files() {
                 outage: Box::new(outage),
                 witness,
             },
-            7,
         ),
-        ("confirm", ProblemAction::ConfirmNotices { numbers: vec![1] }, 7),
-        ("mute", ProblemAction::MuteProblem { mute }, 7),
+        ("confirm", ProblemAction::ConfirmNotices { numbers: vec![1] }),
+        ("mute", ProblemAction::MuteProblem { mute }),
         (
             "unmute",
             ProblemAction::UnmuteProblem {
                 key: "backup-failed".to_owned(),
             },
-            7,
         ),
     ] {
         let command = Command::by_bramble(AT, action);
         matches_golden(&format!("command-problems-{name}"), &command);
         state.apply(command).into_result().unwrap();
-        assert_eq!(state.version(), version);
     }
     matches_golden("state-problems", &state);
 

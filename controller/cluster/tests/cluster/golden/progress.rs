@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, encoding::versioned::Versioned as _, functions::source::Runtime, runs::RunError};
+use api::{Timestamp, functions::source::Runtime, runs::RunError};
 use cluster::{
     Action, BackupAction, Command, FunctionAction, LessonAction, ReviewAction, State,
     backup::{self, Item},
@@ -72,7 +72,6 @@ fn pupil_results_match_their_golden_files() {
     let command = Command::by_bramble(AT, unsaved.batch(&state).unwrap());
     matches_golden("command-record-progress", &command);
     state.apply(command).into_result().unwrap();
-    assert_eq!(state.version(), 7);
     matches_golden("state-progress", &state);
 }
 
@@ -84,16 +83,13 @@ fn reviews_match_their_golden_files() {
         comment: Some("Well done!".to_owned()),
     };
     let command = Command::by_bramble(AT, ReviewAction::SetReview { function, review });
-    assert_eq!(command.version(), 5);
     matches_golden("command-review", &command);
     state.apply(command).into_result().unwrap();
-    assert_eq!(state.version(), 9);
     matches_golden("state-review", &state);
 
     let mut items = backup::items(&state);
     items.retain(|item| matches!(item, Item::ReviewedNamespace { .. }));
     let revision = state.revision();
     let restore = Command::by_bramble(AT, BackupAction::Restore { revision, items });
-    assert_eq!(restore.version(), 5);
     matches_golden("command-review-restore", &restore);
 }

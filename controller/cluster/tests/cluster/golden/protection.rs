@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, Revision, SessionId, Timestamp, encoding::versioned::Versioned as _};
+use api::{FunctionSpec, Revision, SessionId, Timestamp};
 use cluster::{
-    AccessAction, Action, BackupAction, Command, FunctionAction, LeaderAction, NodeAction, ProtectionAction,
-    State,
+    AccessAction, Action, BackupAction, Command, FunctionAction, ProtectionAction, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
     backup,
-    state::{command::Expect, versions::controllers_without},
+    state::command::Expect,
 };
 
-use super::{facts, id, matches_golden};
+use super::matches_golden;
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
@@ -100,30 +99,6 @@ fn protection_matches_its_golden_files() {
 }
 
 #[test]
-fn function_protection_requires_updated_controllers() {
-    let mut facts = facts();
-    "0.7.0".clone_into(&mut facts.version);
-    let outdated = state_after([NodeAction::AdmitNode {
-        id: id(),
-        facts,
-        controller: true,
-        awaited: false,
-    }
-    .into()]);
-    for (name, action) in actions() {
-        let admitted = LeaderAction::Admitted {
-            action: Box::new(action.clone()),
-            source_bytes: None,
-        };
-        for action in [action, admitted.into()] {
-            assert_eq!(controllers_without(&outdated, &action).len(), 1, "{name}");
-            assert_eq!(state_after([action.clone()]).version(), 7, "{name}");
-            assert_eq!(Command::by_bramble(AT, action).version(), 3, "{name}");
-        }
-    }
-}
-
-#[test]
 fn retained_rules_match_their_golden_files() {
     let gate = r#"{"service":"gate","image":"gate","annotations":{"bramble.allow":"token:ada/doorbell"}}"#;
     let mut spec = FunctionSpec::check(&serde_json::from_str(gate).unwrap(), "").unwrap();
@@ -156,11 +131,9 @@ fn retained_rules_match_their_golden_files() {
         ("forget", ProtectionAction::ForgetRules { up_to: Revision(1) }),
     ] {
         let command = Command::by_user("ada", AT, action);
-        assert_eq!(command.version(), 4);
         matches_golden(&format!("command-retained-{file}"), &command);
         state.apply(command).into_result().unwrap();
     }
-    assert_eq!(state.version(), 8);
     matches_golden("state-retained", &state);
 }
 
@@ -184,7 +157,7 @@ fn kept_rules_match_their_golden_files() {
         forget: vec!["door.openfaas-fn".parse().unwrap()],
     };
     let state = state_after([deploy("none"), note.clone().into(), remove.clone().into()]);
-    assert_eq!(state.version(), 10);
+    assert!(state.has_new_data());
     matches_golden("state-rules", &state);
     for (file, action) in [
         ("lift", deploy("default")),
@@ -193,7 +166,6 @@ fn kept_rules_match_their_golden_files() {
         ("revoke", ProtectionAction::RevokeUnclaimedGrants {}.into()),
     ] {
         let command = Command::by_user("ada", AT, action);
-        assert_eq!(command.version(), 6);
         matches_golden(&format!("command-rules-{file}"), &command);
     }
 }

@@ -1,6 +1,6 @@
 //! Golden files for the guided replacement of a node.
 
-use api::{NodeId, Timestamp, encoding::versioned::Versioned as _};
+use api::{NodeId, Timestamp};
 use cluster::{Action, Command, NodeAction, ReplacementAction, State, nodes::NodePhase};
 
 use super::{apps::put, facts, matches_golden};
@@ -47,7 +47,6 @@ fn replacements_match_their_golden_files() {
         state.apply(command).into_result().unwrap();
     }
     matches_golden("state-replacement", &state);
-    assert_eq!(state.version(), 8);
     state.apply(end).into_result().unwrap();
-    assert_eq!(state.version(), 6);
+    assert!(serde_json::json!(state).get("replacements").is_none());
 }

@@ -1,6 +1,6 @@
 //! Golden files for settings, such as the portal's name, the time zone, the projector's link and HTTPS.
 
-use api::{Revision, Timestamp, encoding::versioned::Versioned as _};
+use api::{Revision, Timestamp};
 use cluster::{
     Action, BackupAction, Command, NodeAction, SettingsAction, State,
     backup::items,
@@ -82,13 +82,6 @@ fn settings_match_their_golden_files() {
 }
 
 #[test]
-fn portal_and_https_settings_require_state_format_5() {
-    for (kind, action) in actions() {
-        assert_eq!(state_after([action]).version(), 5, "{kind}");
-    }
-}
-
-#[test]
 fn backup_restores_only_portable_settings() {
     let state = state_after([restore(&with_all())]);
     assert_eq!(state.shown_name(), "Class 4b");
@@ -106,7 +99,7 @@ fn https_only_is_restored_as_pending_until_it_is_turned_on_or_off() {
         &Command::by_user("ada", AT, action.clone()),
     );
     matches_golden("state-https-only-pending", &state);
-    assert_eq!((state.https().only_pending, state.version()), (true, 10));
+    assert!(state.https().only_pending && state.has_new_data());
     assert_eq!(restore(&state), action, "the next backup keeps it");
     for only in [true, false] {
         let state = state_after([action.clone(), https(HttpsChange::Only(only))]);
@@ -157,7 +150,6 @@ fn the_limits_for_jobs_are_stored_and_restored() {
     let state = state_after([action.clone()]);
     matches_golden("command-set-job-limits", &Command::by_user("ada", AT, action));
     matches_golden("state-job-limits", &state);
-    assert_eq!(state.version(), 6);
     assert_eq!(state_after([restore(&state)]).job_limits(), limits);
 }
 
@@ -168,7 +160,6 @@ fn the_limits_for_console_runs_are_stored_and_restored() {
     let state = state_after([action.clone()]);
     matches_golden("command-set-run-limits", &Command::by_user("ada", AT, action));
     matches_golden("state-run-limits", &state);
-    assert_eq!(state.version(), 7);
     assert_eq!(state_after([restore(&state)]).run_limits(), limits);
 }
 
@@ -184,14 +175,13 @@ fn local_hostname_is_sent_to_nodes_but_not_backed_up() {
     };
     let rename = SettingsAction::SetLocalName { name: name.clone() };
     let mut state = State::default();
-    for (file, action, version) in [
-        ("command-found-may-rename", Action::Node(found), 1),
-        ("command-set-local-name", Action::Settings(rename), 7),
+    for (file, action) in [
+        ("command-found-may-rename", Action::Node(found)),
+        ("command-set-local-name", Action::Settings(rename)),
     ] {
         let command = Command::by_bramble(AT, action);
         matches_golden(file, &command);
         state.apply(command).into_result().unwrap();
-        assert_eq!(state.version(), version);
     }
     matches_golden("state-local-name", &state);
     assert_eq!(routes(&state).local_name, name);

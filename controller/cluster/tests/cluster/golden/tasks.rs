@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, encoding::versioned::Versioned as _, functions::spec::TASK};
+use api::{Timestamp, functions::spec::TASK};
 use cluster::{
     Action, Command, FunctionAction, LessonAction, State, TaskAction,
     functions::data::FileChanges,
@@ -71,7 +71,6 @@ fn tasks_match_their_golden_files() {
         matches_golden(&format!("command-task-{kind}"), &command);
         state.apply(command).into_result().unwrap();
     }
-    assert_eq!(state.version(), 7);
     matches_golden("state-tasks", &state);
     let withdraw = TaskAction::WithdrawTask {
         code: code(),

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, Timestamp, encoding::versioned::Versioned as _};
+use api::{FunctionSpec, Timestamp};
 use cluster::{
-    Action, Command, FunctionAction, NodeAction, QueueAction, State,
-    queue::topics::Session,
-    state::{command::Expect, versions::controllers_without},
+    Action, Command, FunctionAction, QueueAction, State, queue::topics::Session, state::command::Expect,
 };
 
-use super::{facts, id, matches_golden};
+use super::matches_golden;
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
@@ -46,20 +44,4 @@ fn triggers_match_their_golden_files() {
         &Command::by_user("ada", AT, deploy),
     );
     matches_golden("command-record-mqtt", &Command::by_bramble(AT, record));
-}
-
-#[test]
-fn newer_trigger_features_require_updated_controllers() {
-    let mut facts = facts();
-    "0.6.0".clone_into(&mut facts.version);
-    let with_old_controller = state_after(&[&Action::Node(NodeAction::AdmitNode {
-        id: id(),
-        facts,
-        controller: true,
-        awaited: false,
-    })]);
-    for action in actions() {
-        assert_eq!(controllers_without(&with_old_controller, &action).len(), 1);
-        assert_eq!(state_after(&[&action]).version(), 6);
-    }
 }

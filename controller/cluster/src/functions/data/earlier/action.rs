@@ -9,7 +9,7 @@ use super::FileSet;
 use crate::{
     Action,
     roles::Requirement,
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
 };
 
 /// A change to earlier files. [`crate::FunctionAction::ChangeFiles`] carries its own set.
@@ -71,13 +71,6 @@ impl FeatureAction for EarlierFilesAction {
             Self::SetFilesAside { name, .. }
             | Self::DeleteEarlierFiles { name, .. }
             | Self::ReportUnsavedRun { name } => Requirement::functions_in([name.namespace()]),
-        }
-    }
-
-    fn release(&self) -> Release {
-        match self {
-            Self::KeepReplacedFiles { action } => action.release().max(Release::V0_9),
-            _ => Release::V0_9,
         }
     }
 

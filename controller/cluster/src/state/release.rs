@@ -1,0 +1,156 @@
+//! Marks the replicated data that is new in this release, so that a controller of the previous release is never sent
+//! it, and refuses it instead of misreading it.
+//!
+//! All marks are in this file. docs/internals/decisions/0023-versions-side-by-side.md explains how to reset them after
+//! a release.
+
+use api::{FunctionSpec, encoding::versioned::Versioned};
+
+use crate::{
+    AccessAction, Action, AppAction, BackupAction, Command, EarlierFilesAction, FallbackAction,
+    FunctionAction, LeaderAction, LessonAction, State,
+    access::namespaces::Namespace,
+    apps::{AppChange, Outline, update::Update},
+    backup::Item,
+    lessons::{Lesson, Pupil},
+    protection::ProtectionAction,
+    settings::SavedSetting,
+};
+
+impl Versioned for Command {
+    const NAME: &'static str = "command";
+    const VERSION: u32 = 1;
+    const NEWEST: u32 = 6;
+    const EXACT: bool = true;
+
+    fn version(&self) -> u32 {
+        Self::NEWEST - u32::from(!self.action.is_new())
+    }
+}
+
+impl Versioned for State {
+    const NAME: &'static str = "state";
+    const VERSION: u32 = 1;
+    const NEWEST: u32 = 10;
+    const EXACT: bool = true;
+
+    fn version(&self) -> u32 {
+        Self::NEWEST - u32::from(!self.has_new_data())
+    }
+
+    fn migrate(&mut self) {
+        crate::migrate::state(self);
+    }
+}
+
+/// Returns the names of the controllers that cannot read new data.
+pub fn outdated_controllers(state: &State) -> Vec<&str> {
+    let nodes = state.nodes().values();
+    let outdated = nodes.filter(|node| node.controller && !node.facts.is_current());
+    outdated.map(|node| node.facts.name.as_str()).collect()
+}
+
+impl Action {
+    /// Whether the previous release would refuse this action, or apply it differently.
+    pub fn is_new(&self) -> bool {
+        match self {
+            Self::Leader(LeaderAction::Admitted { action, .. })
+            | Self::EarlierFiles(EarlierFilesAction::KeepReplacedFiles { action })
+            | Self::Fallback(FallbackAction::KeepFallback { action, .. }) => action.is_new(),
+            // The marks start here.
+            Self::App(AppAction::ChangeApp {
+                change: AppChange::Limit { .. },
+                ..
+            })
+            | Self::Backup(BackupAction::TrackRestoration { .. })
+            | Self::Lesson(
+                LessonAction::UseDevice { .. }
+                | LessonAction::LockDevices { .. }
+                | LessonAction::CountGuess { .. }
+                | LessonAction::EndFirstDay { .. },
+            )
+            | Self::Protection(
+                ProtectionAction::RemoveRestrictedFunction { .. }
+                | ProtectionAction::NoteKeptRules { .. }
+                | ProtectionAction::RevokeUnclaimedGrants {},
+            ) => true,
+            Self::Access(
+                AccessAction::PutNamespace { namespace, .. }
+                | AccessAction::ChangeNamespace { namespace, .. },
+            ) => is_new_namespace(namespace),
+            Self::App(AppAction::PutApp { outline, .. }) => is_new_outline(outline),
+            Self::App(AppAction::DescribeCopy { edition, .. }) => is_new_outline(&edition.outline),
+            Self::App(AppAction::ChangeApp {
+                change: AppChange::Update(Update::Begin { edition, .. }),
+                ..
+            }) => is_new_outline(&edition.outline),
+            Self::Backup(BackupAction::Restore { items, .. }) => items.iter().any(is_new_item),
+            Self::Function(
+                FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+            ) => is_new_spec(spec),
+            Self::Lesson(LessonAction::ChangeClass { change, .. }) => change.is_shared,
+            Self::Lesson(LessonAction::JoinLesson { pupil, .. }) => is_new_pupil(pupil),
+            Self::Lesson(LessonAction::StartClass { lesson, .. }) => is_new_lesson(lesson),
+            _ => false,
+        }
+    }
+}
+
+impl State {
+    /// Whether the previous release would lose or misread anything in the state.
+    pub fn has_new_data(&self) -> bool {
+        let earlier = self
+            .apps
+            .unused()
+            .filter_map(|copy| Some(&copy.edition()?.outline));
+        let mut outlines = self
+            .apps
+            .iter()
+            .flat_map(|(_, app)| app.outlines())
+            .chain(earlier);
+        self.functions
+            .values()
+            .any(|function| is_new_spec(&function.spec))
+            || self
+                .namespaces
+                .values()
+                .any(|namespace| is_new_namespace(namespace))
+            || self.lessons.values().any(|lesson| is_new_lesson(lesson))
+            || outlines.any(is_new_outline)
+            || self.retained.has_complete_rules()
+            || self.settings.https.only_pending
+    }
+}
+
+fn is_new_item(item: &Item) -> bool {
+    match item {
+        Item::Setting(setting) => matches!(setting, SavedSetting::HttpsOnly(_)),
+        Item::Lesson { lesson, .. } | Item::Class { lesson, .. } => is_new_lesson(lesson),
+        _ => {
+            item.function().is_some_and(|saved| is_new_spec(&saved.spec))
+                || item
+                    .namespace()
+                    .is_some_and(|(_, namespace)| is_new_namespace(namespace))
+        }
+    }
+}
+
+fn is_new_spec(spec: &FunctionSpec) -> bool {
+    !spec.lifted.is_empty() || spec.registry_only
+}
+
+fn is_new_outline(outline: &Outline) -> bool {
+    !outline.limits.is_empty() || outline.ports().any(|port| port.address.is_some())
+}
+
+fn is_new_lesson(lesson: &Lesson) -> bool {
+    lesson.is_shared || lesson.is_first_day_over
+}
+
+fn is_new_namespace(namespace: &Namespace) -> bool {
+    namespace.pupil.as_ref().is_some_and(is_new_pupil)
+}
+
+fn is_new_pupil(pupil: &Pupil) -> bool {
+    pupil.pictures.is_some() || !pupil.locked_devices.is_empty()
+}
