@@ -4,10 +4,7 @@
 //! who can write to its card also has the join key. Each password works only once, and the state records which have been used.
 
 use api::{ToMessage, message};
-use cluster::{
-    AccessAction,
-    state::versions::{Release, controllers_before},
-};
+use cluster::AccessAction;
 use http::StatusCode;
 use sha2::{Digest as _, Sha256};
 
@@ -30,14 +27,6 @@ pub(super) async fn receive(
         return Err(ApiError::with_status(StatusCode::MISDIRECTED_REQUEST, ""));
     }
     let state = bramble.state();
-    let outdated = controllers_before(&state, Release::V0_6).join(", ");
-    if !outdated.is_empty() {
-        return Err(ApiError::unavailable(message!(
-            "access.controllers-outdated",
-            "update these controllers first: {outdated}",
-            outdated
-        )));
-    }
     // Refuse until the bramble is fully set up. Storing the certificate authority is the last step of the setup.
     let Some(authority) = state.authority() else {
         return Err(ApiError::unavailable(message!(

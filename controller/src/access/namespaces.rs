@@ -11,14 +11,14 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    AccessAction, Action,
+    AccessAction,
     access::{
         namespaces::Namespace,
         permissions::Permission::{ChangeNamespaces, ViewFunctions},
         shares::{self, Overview},
         visibility::{Private, may_view_namespace},
     },
-    state::{command::Expect, versions::controllers_without},
+    state::command::Expect,
 };
 use http::StatusCode;
 
@@ -169,15 +169,7 @@ async fn change(
         auth_required: auth_required.unwrap_or(before.auth_required),
         ..before
     };
-    let change = Action::Access(AccessAction::ChangeNamespace {
-        name: name.clone(),
-        namespace: namespace.clone(),
-    });
-    let is_supported = controllers_without(&bramble.state(), &change).is_empty();
-    if is_supported {
-        bramble.change(&user, change).await?;
-    } else {
-        save(&bramble, &user, name, namespace, Expect::Present).await?;
-    }
+    let action = AccessAction::ChangeNamespace { name, namespace };
+    bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -13,10 +13,7 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{
-    Action, BackupAction, access::permissions::Permission::ChangeNodes, nodes::NodePhase,
-    state::versions::controllers_without,
-};
+use cluster::{BackupAction, access::permissions::Permission::ChangeNodes, nodes::NodePhase};
 use http::{Request, StatusCode};
 use tokio::time::timeout;
 use transport::{Client, Peer, read_body};
@@ -121,23 +118,20 @@ impl Doctor {
             .ok_or_else(not_responding)?;
         let message_id = head.headers.get(message::HEADER);
         let message_id = message_id.and_then(|value| MessageId::from_header(value.as_bytes()));
-        let report = read_response(name, &node.facts.version, head.status, message_id, &body)?;
+        let report = read_response(name, head.status, message_id, &body)?;
         Ok((id, report))
     }
 
-    /// Adds the result to the activity list, if every controller's version supports that kind of event.
+    /// Adds the result to the activity list.
     async fn record(&self, node: NodeId, report: &Report) {
-        let event = Action::Backup(BackupAction::note(report.summary(), Some(node), false));
-        if controllers_without(&self.bramble.state(), &event).is_empty() {
-            self.bramble.propose_and_log(event).await;
-        }
+        let event = BackupAction::note(report.summary(), Some(node), false);
+        self.bramble.propose_and_log(event.into()).await;
     }
 }
 
-/// Interprets the response of the node `name`, which runs `version`.
+/// Interprets the response of the node `name`.
 fn read_response(
     name: &str,
-    version: &str,
     status: StatusCode,
     message_id: Option<MessageId>,
     body: &[u8],
@@ -145,12 +139,6 @@ fn read_response(
     let error = || Message::from_parts(String::from_utf8_lossy(body), message_id);
     match status {
         StatusCode::OK => decode(body).map_err(|error| invalid_report(name, error.to_string().into())),
-        StatusCode::NOT_FOUND => Err(ApiError::conflict(message!(
-            "doctor.node-too-old",
-            "{name} runs Bramble {version}, which has no self-test; update it to 0.7 or later",
-            name,
-            version
-        ))),
         StatusCode::CONFLICT => Err(ApiError::conflict(error())),
         StatusCode::GONE => Err(ApiError::not_found(error())),
         _ => Err(invalid_report(name, error())),
@@ -174,13 +162,12 @@ mod tests {
     #[test]
     fn self_test_errors_from_a_node_are_mapped_to_api_errors() {
         for (status, body, expected, text) in [
-            (404, "", 409, "pi-7f2a runs Bramble 0.6.0, which has no self-test"),
             (409, "already running", 409, "already running"),
             (410, "run one first", 404, "run one first"),
             (200, "{", 502, "did not return a report"),
         ] {
             let status = StatusCode::from_u16(status).unwrap();
-            let error = read_response("pi-7f2a", "0.6.0", status, None, body.as_bytes()).unwrap_err();
+            let error = read_response("pi-7f2a", status, None, body.as_bytes()).unwrap_err();
             let (status, message) = error.into_parts();
             assert!(
                 status.as_u16() == expected && message.contains(text),

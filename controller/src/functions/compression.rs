@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{functions::source::earlier::next_compression, state::versions::Release};
+use cluster::functions::source::earlier::next_compression;
 
 use crate::leader::{Bramble, LeaderTask};
 
@@ -19,7 +19,6 @@ impl LeaderTask for Compression<'_> {
     async fn pass(&mut self) -> Option<Duration> {
         let bramble = self.0;
         let action = next_compression(&bramble.state())?;
-        bramble.all_controllers_have(Release::V0_8).then_some(())?;
         bramble.propose_and_log(action.into()).await;
         Some(PAUSE)
     }

@@ -8,7 +8,7 @@ use api::{
     functions::source::{SourceRequest, SourceResponse},
 };
 use axum::response::{IntoResponse, Response};
-use cluster::{functions::source::granted, state::versions::Release};
+use cluster::functions::source::granted;
 
 use crate::{http::NodeRequest, leader::Bramble};
 
@@ -19,9 +19,6 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = bramble.state();
-    // A node that has rolled back to a version before 0.8 would run the code without the function's data files.
-    let node = state.nodes().get(&from);
-    let is_old = node.is_some_and(|node| Release::of(&node.facts.version) < Release::V0_8);
     let Some(found) = granted(&state, from, &query.function) else {
         return StatusCode::NOT_FOUND.into_response();
     };
@@ -35,8 +32,5 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
     let is_sent = |path: &str| !state.is_withheld(&query.function, path);
     response.source.files.retain(|path, _| is_sent(path));
     response.data.retain(|path, _| is_sent(path));
-    if is_old && !response.data.is_empty() {
-        return StatusCode::NOT_FOUND.into_response();
-    }
     encode(&response).into_response()
 }

@@ -29,7 +29,7 @@ impl StreamClient {
         if sends_input && upgrade.is_none() {
             let message = message!(
                 "http.upgrade-required",
-                "input needs the header \"Upgrade: bramble-stream\", which did not arrive; connect to a Pi with version 0.8 or later, or let your proxy pass upgrades"
+                "input needs the header \"Upgrade: bramble-stream\", which did not arrive; let your proxy pass upgrades"
             );
             return Err(ApiError::with_status(StatusCode::UPGRADE_REQUIRED, message));
         }

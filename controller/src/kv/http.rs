@@ -279,7 +279,6 @@ async fn remove(
     if !exists {
         return Err(no_such_key(&name, &key).into());
     }
-    // No version check is needed, because values can only have been stored if every controller supports this action.
     let key = Some(key);
     bramble.change(&user, KvAction::DeleteKeys { name, key }).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -17,7 +17,6 @@ use api::{Message, ToMessage, message};
 use cluster::{
     KvAction, Outcome,
     kv::{Allowances, Change, Plan, Refused, Write, plan},
-    state::versions::{Release, controllers_before},
 };
 use parking_lot::Mutex;
 use raft::ProposeError;
@@ -37,8 +36,7 @@ pub(crate) use node::{check_caller, query_param};
 /// follow: `/v1/kv/env.openfaas-fn/visits`.
 pub const KV_PREFIX: &str = "/v1/kv/";
 
-/// The header that marks every key-value response. An older controller without the key-value store omits the header,
-/// and responds to all these requests with 404.
+/// The header that marks every key-value response. Nodes refuse a response without it.
 pub const KV_RESPONSE_HEADER: &str = "x-bramble-kv";
 
 /// The capacity of the write queue. Further writes wait for a free slot.
@@ -66,7 +64,6 @@ pub(crate) enum KvError {
     Refused(Refused),
     /// Nothing was changed. The request must be sent to the current leader.
     NotLeading,
-    Outdated(String),
     Unconfirmed(Message),
 }
 
@@ -80,7 +77,6 @@ impl KvError {
             Self::Refused(Refused::RateLimited(_)) => StatusCode::TOO_MANY_REQUESTS,
             Self::Refused(Refused::Removed) => StatusCode::FORBIDDEN,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
-            Self::Outdated(_) => StatusCode::NOT_IMPLEMENTED,
             Self::Unconfirmed(_) => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
@@ -92,11 +88,6 @@ impl ToMessage for KvError {
             Self::Request(_, reason) => reason.clone(),
             Self::Refused(refused) => refused.message(),
             Self::NotLeading => message!("kv.not-leader", "this controller is not the leader"),
-            Self::Outdated(names) => message!(
-                "kv.controllers-outdated",
-                "values cannot be stored until these controllers are updated: {names}",
-                names
-            ),
             Self::Unconfirmed(reason) => message!(
                 "kv.unconfirmed",
                 "{reason}; read the value before you write it again",
@@ -178,19 +169,12 @@ impl KeyValueStore {
     ) -> Result<Vec<WriteResult>, KvError> {
         for _ in 0..MAX_ATTEMPTS {
             let now = self.bramble.clock.now();
-            let (Plan { functions, responses }, outdated) = {
-                let state = self.bramble.state();
-                let outdated = controllers_before(&state, Release::V0_6).join(", ");
-                (plan(&state, allowances, writes, now), outdated)
-            };
+            let Plan { functions, responses } = plan(&self.bramble.state(), allowances, writes, now);
             let responses = responses
                 .into_iter()
                 .map(|response| response.map_err(KvError::Refused));
             if functions.is_empty() {
                 return Ok(responses.collect());
-            }
-            if !outdated.is_empty() {
-                return Err(KvError::Outdated(outdated));
             }
             allowances.charge(&functions, now);
             match self.bramble.propose(KvAction::WriteKeys { functions }).await {

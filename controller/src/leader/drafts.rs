@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster::{lessons::drafts::PendingDrafts, state::versions::Release};
+use cluster::lessons::drafts::PendingDrafts;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -31,7 +31,7 @@ impl Bramble {
     pub(crate) async fn flush_drafts(&self) {
         let _writing = self.drafts.writing.lock().await;
         let batches = self.pending_drafts().batches(&self.state());
-        if batches.is_empty() || !self.is_leader_with_quorum() || !self.all_controllers_have(Release::V0_8) {
+        if batches.is_empty() || !self.is_leader_with_quorum() {
             return;
         }
         for batch in batches {

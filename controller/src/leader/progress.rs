@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster::{lessons::progress::UnsavedProgress, state::versions::Release};
+use cluster::lessons::progress::UnsavedProgress;
 use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +28,6 @@ impl Bramble {
         let batch = self.unsaved_progress().batch(&self.state());
         if let Some(batch) = batch
             && self.is_leader_with_quorum()
-            && self.all_controllers_have(Release::V0_8)
         {
             self.propose_and_log(batch.into()).await;
         }

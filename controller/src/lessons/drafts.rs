@@ -16,7 +16,6 @@ use cluster::{
         allows,
     },
     lessons::drafts::DraftError,
-    state::versions::Release,
 };
 use http::StatusCode;
 use raft::ProposeError;
@@ -80,7 +79,6 @@ async fn store(
     body: Bytes,
 ) -> Result<Json<DraftReceipt>, V1Error> {
     check_writer(&bramble, &user, &namespace)?;
-    bramble.require_controllers(Release::V0_8)?;
     let (draft, now) = (read_json(&body)?, bramble.clock.wall());
     let receipt = bramble
         .pending_drafts()

@@ -13,7 +13,6 @@ use cluster::{
     access::permissions::Permission::Teach,
     lessons::{ClassChange, Lesson},
     merges::drafts::save_as_functions,
-    state::versions::{Release, controllers_before, nodes_before},
 };
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -91,9 +90,6 @@ async fn start(
     let title = read_title(&title)?;
     let private = private.unwrap_or(true);
     let state = bramble.state();
-    if private {
-        check_privacy(&state)?;
-    }
     let mut codes = iter::repeat_with(codes::generate);
     let code = codes.find(|code| !state.lessons().contains_key(code));
     let code = code.expect("there are more codes than lessons");
@@ -116,20 +112,6 @@ async fn start(
         .change(&user, LessonAction::start(code.clone(), lesson))
         .await?;
     Ok((StatusCode::CREATED, Json(self::lesson(&bramble, &code)?)))
-}
-
-/// Refuses to make a class private while any node runs a version before 0.8, because that node would reveal the pupils'
-/// errors.
-fn check_privacy(state: &cluster::State) -> Result<(), ApiError> {
-    let outdated = nodes_before(state, Release::V0_8).join(", ");
-    if outdated.is_empty() {
-        return Ok(());
-    }
-    Err(ApiError::unavailable(message!(
-        "lessons.nodes-outdated",
-        "a class cannot be private until these nodes are updated: {outdated}",
-        outdated
-    )))
 }
 
 /// Checks a title's length, and removes its extra spaces.
@@ -176,9 +158,6 @@ async fn change(
         );
         return Err(ApiError::bad_request(reason).into());
     }
-    if request.private == Some(true) {
-        check_privacy(&bramble.state())?;
-    }
     if request.closed == Some(true) {
         bramble.flush_last_keystrokes().await;
     }
@@ -218,25 +197,15 @@ enum Work {
 struct Ending {
     #[serde(default)]
     work: Work,
-    /// With `work=remove`, refuses the request if an outdated controller would keep the pupils' names.
-    #[serde(default)]
-    erase: bool,
 }
 
 async fn end(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
-    Query(Ending { work, erase }): Query<Ending>,
+    Query(Ending { work }): Query<Ending>,
 ) -> Result<StatusCode, V1Error> {
     let keep = matches!(work, Work::Keep);
-    if keep && erase {
-        return Err(ApiError::bad_request(message!(
-            "lessons.erase-needs-remove",
-            "erase=true deletes the pupils' work; add work=remove, or omit erase"
-        ))
-        .into());
-    }
     if keep && lesson(&bramble, &code).is_ok_and(|lesson| lesson.private) {
         return Err(ApiError::conflict(message!(
             "lessons.keep-private",
@@ -244,19 +213,15 @@ async fn end(
         ))
         .into());
     }
-    if keep {
+    let action = if keep {
         bramble.flush_drafts().await;
         let saving = save_as_functions(&bramble.state(), &code);
         if let Some(action) = saving {
             bramble.change(&user, action).await?;
         }
-    }
-    // Older controllers cannot read `DeleteClass`, so `erase` is refused while there are any. `EndLesson` still removes
-    // the work, but leaves the pupils' names in the activity list and the log.
-    let action = if erase || (!keep && controllers_before(&bramble.state(), Release::V0_8).is_empty()) {
-        LessonAction::DeleteClass { code }
-    } else {
         LessonAction::EndLesson { code, keep }
+    } else {
+        LessonAction::DeleteClass { code }
     };
     bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -71,8 +71,7 @@ fn seat(state: &State, in_progress: &BTreeMap<String, Pupil>, code: &str, name: 
     // Use a map to remove duplicates, because a pupil may briefly appear both in `joining` and in the state.
     let pupils: BTreeMap<&str, &Pupil> = joining.chain(state.pupils(code)).collect();
     let same = pupils.iter().filter(|(_, pupil)| is_same(&pupil.name, name));
-    // Prefer the pupil whose name has the same Unicode encoding, because earlier releases accepted names that differ
-    // only in encoding.
+    // Prefer the pupil whose name has the same Unicode encoding, because stored names may differ only in encoding.
     if let Some((namespace, pupil)) =
         same.min_by_key(|(_, pupil)| pupil.name.to_lowercase() != name.to_lowercase())
     {

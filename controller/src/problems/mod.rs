@@ -22,7 +22,6 @@ use api::{Message, NodeId, Timestamp};
 use cluster::{
     BackupAction, LeaderMemory, ProblemAction, State,
     problems::{Onset, Problem, Survey, Tracker, outage::OutageStatus},
-    state::versions::{Release, nodes_before},
     views::problems::{Evidence, current},
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -134,29 +133,17 @@ impl Problems {
     }
 }
 
-/// Returns whether problems may be written to the Raft log. Unless an admin has already configured this feature, all
-/// nodes must first be updated to 0.8, because any node may have to replace a lost controller and read the log.
-fn may_record(bramble: &Bramble) -> bool {
-    let state = bramble.state();
-    state.problems().is_configured()
-        || (nodes_before(&state, Release::V0_8).is_empty() && bramble.all_controllers_have(Release::V0_8))
-}
-
 /// Records why a backup to a USB stick failed, or that it succeeded.
 pub(crate) async fn record_backup_result(bramble: &Bramble, node: NodeId, failure: Option<Message>) {
     let failure = failure.map(Into::into);
-    if may_record(bramble) {
-        bramble
-            .propose_and_log(ProblemAction::RecordBackupResult { node, failure }.into())
-            .await;
-    }
+    bramble
+        .propose_and_log(ProblemAction::RecordBackupResult { node, failure }.into())
+        .await;
 }
 
-/// Records that a backup made at `at` holds the volumes of `apps`. Like [`may_record`], this waits until all nodes can
-/// read the entry.
+/// Records that a backup made at `at` holds the volumes of `apps`.
 pub(crate) async fn record_app_backup(bramble: &Bramble, apps: Vec<String>, at: Timestamp) {
-    let is_updated = nodes_before(&bramble.state(), Release::V0_9).is_empty();
-    if !apps.is_empty() && is_updated && bramble.all_controllers_have(Release::V0_9) {
+    if !apps.is_empty() {
         bramble
             .propose_and_log(BackupAction::RecordAppBackup { apps, at }.into())
             .await;
@@ -182,7 +169,7 @@ impl LeaderTask for Watch<'_> {
             memory.problems = listed.iter().map(|problem| problem.details.severity).collect();
             action
         };
-        if let Some(action) = action.filter(|_| may_record(bramble)) {
+        if let Some(action) = action {
             bramble.propose_and_log(action.into()).await;
         }
         None

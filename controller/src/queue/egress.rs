@@ -20,7 +20,7 @@ use tokio::{net::lookup_host, time::timeout};
 use super::destination::Attached;
 
 /// The header that names the function whose egress rules apply to a callback. Only nodes set it, and functions never
-/// receive this value. It shares its name with [`CALLER_HEADER`], because older nodes and stored calls use that name.
+/// receive this value. It shares its name with [`CALLER_HEADER`], which is how stored calls record it.
 pub const EGRESS_OWNER: HeaderName = HeaderName::from_static(CALLER_HEADER);
 
 /// The value of [`EGRESS_OWNER`] when a node cannot identify the calling container on a restricted network.

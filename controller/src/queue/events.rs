@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{
-    queue::events::{Batch, Call, LoopGuard, plan},
-    state::versions::{Release, controllers_before},
-};
+use cluster::queue::events::{Batch, Call, LoopGuard, plan};
 use futures_util::future::join_all;
 use http::{HeaderValue, header::CONTENT_TYPE};
 use tracing::warn;
@@ -64,9 +61,6 @@ impl LeaderTask for EventRelay<'_> {
         let batches = plan(&queue.bramble.state(), &self.guard);
         if batches.is_empty() {
             return None;
-        }
-        if !controllers_before(&queue.bramble.state(), Release::V0_8).is_empty() {
-            return Some(RETRY_DELAY);
         }
         let results = join_all(batches.iter().map(|batch| commit(queue, batch))).await;
         let mut pause = None;

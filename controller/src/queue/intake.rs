@@ -15,7 +15,6 @@ use cluster::{
     QueueAction,
     access::shares::{Exhausted, Resource, Tier, Usage},
     queue::QueuedCall,
-    state::versions::{Release, controllers_before},
 };
 use futures_util::future::join_all;
 use raft::ProposeError;
@@ -60,7 +59,6 @@ pub(super) fn stored_id(id: &str) -> &str {
 pub(crate) enum QueueError {
     Full(Exhausted),
     Busy,
-    Outdated(String),
     NotStored,
     NotProposed(Message),
 }
@@ -72,11 +70,6 @@ impl ToMessage for QueueError {
             Self::Busy => message!(
                 "queue.intake-busy",
                 "calls are arriving faster than they can be stored; send fewer at a time, and try again in a moment"
-            ),
-            Self::Outdated(names) => message!(
-                "queue.controllers-outdated",
-                "calls cannot be queued until these controllers are updated: {names}",
-                names
             ),
             Self::NotStored => message!(
                 "queue.not-stored",
@@ -229,10 +222,6 @@ impl Queue {
     }
 
     async fn store(&self, arrivals: &[Arrival]) -> Result<(), QueueError> {
-        let outdated = controllers_before(&self.bramble.state(), Release::V0_6).join(", ");
-        if !outdated.is_empty() {
-            return Err(QueueError::Outdated(outdated));
-        }
         let file = to_file(arrivals.iter().map(|arrival| &arrival.request));
         let (name, bytes) = self.store_file(file).await?;
         let fired = arrivals

@@ -1,6 +1,6 @@
 //! Manages the HTTPS settings, and issues the nodes' certificates (docs/operating/https.md).
 //!
-//! The certificate authority is created on first use, because older versions cannot read a state that contains it.
+//! The certificate authority is created on first use.
 
 use api::{
     ToMessage,
@@ -19,7 +19,6 @@ use cluster::{
     Action, SettingsAction,
     access::permissions::Permission::{ChangeNodes, ViewNodes},
     settings::https::{HttpsChange, SealedChain},
-    state::versions::Release,
 };
 use http::{HeaderMap, HeaderName, StatusCode, header};
 use transport::https::{certify, check, describe, fingerprint, new_authority};
@@ -110,12 +109,6 @@ async fn https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain
 
 fn new_https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain, ApiError> {
     let state = bramble.state();
-    if !bramble.all_controllers_have(Release::V0_6) {
-        return Err(ApiError::unavailable(message!(
-            "settings.https-needs-update",
-            "HTTPS is not available until all controllers are updated"
-        )));
-    }
     let authority = new_authority(state.name()).map_err(|_| VaultError::Random)?;
     Ok(seal_chain(vault, &state, AUTHORITY_PURPOSE, authority)?)
 }

@@ -36,7 +36,7 @@ function switchTo(code) {
   title.hear("");
   /** @type {HTMLDetailsElement} */ (part("ending")).open = false;
   part("deletion").replaceChildren(riskyButton({ id: "remove", label: t("lessons.delete"), question: t("lessons.delete_sure") }, () => attempt(async () => {
-    await changeClass("DELETE", "?work=remove&erase=true");
+    await changeClass("DELETE", "?work=remove");
     notify(t("lessons.deleted"));
     scrollTo(0, 0);
   })));

@@ -32,7 +32,7 @@ pub(super) fn is_exposed(token: &str, extra_names: &BTreeSet<String>) -> bool {
     let token = token.split_once('.').map_or(token, |(token, _)| token);
     match token.split_once('~') {
         Some((_, host)) => extra_names.contains(&host.replace('~', ".")),
-        // Versions before 0.9 did not record the name.
+        // A token without a name may have been issued at any of them.
         None => !extra_names.is_empty(),
     }
 }

@@ -212,8 +212,8 @@ impl Auth {
         }
     }
 
-    /// Checks the request's session key. The key is optional if no app has ever been deployed, because clients written
-    /// for earlier releases do not send one.
+    /// Checks the request's session key. The key is optional if no app has ever been deployed, because only an app could
+    /// have received the cookie.
     fn check_key(&self, token: &str, headers: &HeaderMap) -> Result<(), AuthError> {
         if key::matches(token, headers) || !self.bramble.state().apps().have_existed() {
             Ok(())

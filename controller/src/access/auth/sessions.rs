@@ -7,11 +7,7 @@ use std::{
 
 use api::SessionId;
 use base64::Engine as _;
-use cluster::{
-    AccessAction, Action, Moment, Outcome, Refusal,
-    access::sessions,
-    state::versions::{Release, controllers_before},
-};
+use cluster::{AccessAction, Action, Moment, Outcome, Refusal, access::sessions};
 use http::HeaderMap;
 use parking_lot::Mutex;
 use raft::ProposeError;
@@ -76,17 +72,15 @@ impl Sessions {
             .memory()
             .sessions
             .make_room(&state, self.bramble.clock.now());
-        // Earlier versions do not support client names.
-        let client = controllers_before(&state, Release::V0_6)
-            .is_empty()
-            .then(|| client::name(headers));
         drop(state);
         if !unused.is_empty() {
             self.close(unused).await?;
         }
         let token = SessionToken::new(headers);
         let id = SessionId::from_token(&token.0);
-        let outcome = self.propose(build_action(id, client)).await?;
+        let outcome = self
+            .propose(build_action(id, Some(client::name(headers))))
+            .await?;
         self.bramble
             .memory()
             .sessions

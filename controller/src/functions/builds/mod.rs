@@ -221,21 +221,13 @@ fn build_on_node(
             .expect("a constant path");
         let response = bulk.request(Peer { id: node, address }, request).await;
         let response = response.map_err(|error| error.message())?;
-        match response.status() {
-            StatusCode::OK => {}
-            StatusCode::NOT_FOUND => {
-                return Err(message!(
-                    "builds.node-outdated",
-                    "this version of Bramble cannot build images: update the node"
-                ));
-            }
-            status => {
-                return Err(message!(
-                    "builds.node-refused",
-                    "the node refused the build ({status})",
-                    status
-                ));
-            }
+        let status = response.status();
+        if status != StatusCode::OK {
+            return Err(message!(
+                "builds.node-refused",
+                "the node refused the build ({status})",
+                status
+            ));
         }
         let bytes = response.into_body().into_data_stream().map_err(io::Error::other);
         let lines = LinesCodec::new_with_max_length(MAX_JSON_BYTES);

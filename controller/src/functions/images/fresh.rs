@@ -51,7 +51,6 @@ pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str
 async fn images_on(bulk: &Client, peer: Peer) -> (NodeId, Option<Holdings>) {
     let fetch = async {
         let request = Request::get(HELD_PATH).body(transport::Body::empty()).ok()?;
-        // Nodes with earlier versions do not support this request.
         decode(bulk.fetch(peer, request, MAX_REQUEST_BYTES).await?.body()).ok()
     };
     (peer.id, fetch.await)

@@ -46,8 +46,8 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Nodes accept only small requests, so a request names at most this many replicas.
 const MAX_NAMED_REPLICAS: usize = 128;
 
-/// Nodes before 0.9 round `since` down to this precision.
-const SINCE_PRECISION: Duration = Duration::from_secs(1);
+/// A line that is less than this much older than the newest one counts as repeated when a stream is resumed.
+const OVERLAP: Duration = Duration::from_secs(1);
 
 /// Collects the lines of all nodes.
 pub(super) struct LogCollector {
@@ -97,7 +97,7 @@ impl Progress {
     /// Records a line's time, and returns whether the line is new.
     fn advance(&mut self, written: Timestamp) -> bool {
         // A much earlier time means that the node's clock was set back.
-        let is_just_before = |time: Timestamp| written <= time && time.since(written) < SINCE_PRECISION;
+        let is_just_before = |time: Timestamp| written <= time && time.since(written) < OVERLAP;
         if !self.newest.is_some_and(is_just_before) {
             self.newest = Some(written);
         }

@@ -73,7 +73,7 @@ pub(super) fn read(markdown: &str, find: impl Fn(&str) -> Option<TaskPicture>) -
     }
 }
 
-/// Whether the line break at `offset` only wraps a sentence at about 120 columns, as in the course of release 0.8.
+/// Whether the line break at `offset` only wraps a sentence at about 120 columns, as in hard-wrapped Markdown.
 fn is_wrapped(markdown: &str, offset: usize) -> bool {
     let (before, after) = markdown.split_at(offset);
     let line = before.rsplit('\n').next().unwrap_or_default().trim_end();

@@ -19,18 +19,16 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, settings::general::Mqtt, text::hex, v1::UpdatePhase};
+use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, settings::general::Mqtt, text::hex};
 use axum::{Json, extract::State};
 use cluster::{
-    Action, QueueAction,
+    QueueAction,
     access::permissions::Permission::ChangeNodes,
     functions::secrets::SecretName,
     queue::{
         topics::{self, Session, Step},
         triggers,
     },
-    state::versions::controllers_without,
-    updates,
 };
 use ring::digest::{SHA256, digest};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
@@ -232,20 +230,8 @@ impl Client<'_> {
         let Some(record) = changed else {
             return;
         };
-        let (state, action) = (
-            queue.bramble.state(),
-            Action::Queue(QueueAction::RecordMqtt { record }),
-        );
-        // Do not store the first session record during an update, because a controller may roll back to a version that
-        // cannot read it.
-        let is_too_early = state.mqtt().is_none() && {
-            let (members, now) = (queue.bramble.raft.members(), queue.bramble.clock.now());
-            let update = updates::view(&state, &queue.bramble.memory().reports, &members, now);
-            update.phase == UpdatePhase::Running || !controllers_without(&state, &action).is_empty()
-        };
-        if !is_too_early
-            && queue.bramble.is_leader_with_quorum()
-            && let Err(error) = queue.bramble.propose(action).await
+        if queue.bramble.is_leader_with_quorum()
+            && let Err(error) = queue.bramble.propose(QueueAction::RecordMqtt { record }).await
         {
             warn!(%error, "failed to record the MQTT subscriptions");
         }

@@ -17,7 +17,7 @@ use cluster::{
         earlier::{Expiry, FileSet},
         plan::no_such_set,
     },
-    state::{command::Expect, versions::Release},
+    state::command::Expect,
     views,
 };
 use http::StatusCode;
@@ -211,9 +211,7 @@ impl LeaderTask for Expirer {
     async fn pass(&mut self) -> Option<Duration> {
         let due = self.expiry.due(&self.bramble.state(), self.bramble.clock.now());
         for action in due {
-            if self.bramble.all_controllers_have(Release::V0_9) {
-                self.bramble.propose_and_log(action.into()).await;
-            }
+            self.bramble.propose_and_log(action.into()).await;
         }
         None
     }

@@ -17,8 +17,7 @@ use cluster::{
     Action, FunctionAction, PackageAction, State,
     access::permissions,
     packages::limits::{self, Allowances, Work},
-    placement::packages::{outdated, targets},
-    state::versions::{Release, controllers_before},
+    placement::packages::targets,
 };
 use http::StatusCode;
 use tokio::time::{Instant, timeout};
@@ -52,7 +51,7 @@ type Targets = BTreeMap<String, PythonFacts>;
 
 impl Storage {
     /// Resolves and stores the packages required by the source code in `action`. Does nothing if `requirements.txt` is
-    /// unchanged, even if the file was saved by an earlier Bramble version that ignored it.
+    /// unchanged, even if it has no lock.
     pub(crate) async fn prepare(&self, user: &str, action: &Action) -> Result<(), ApiError> {
         let state = self.bramble.state();
         let (spec, source) = match action {
@@ -233,17 +232,8 @@ impl Storage {
     }
 }
 
-/// Returns the Python versions and platforms on which `spec` may run. Fails if any of the eligible nodes is too old to
-/// support packages.
+/// Returns the Python versions and platforms on which `spec` may run. Fails if there are none.
 fn checked_targets(state: &State, spec: &FunctionSpec) -> Result<Targets, ApiError> {
-    let outdated = outdated(state, spec).join(", ");
-    if !outdated.is_empty() {
-        return Err(ApiError::unavailable(message!(
-            "packages.nodes-outdated",
-            "packages cannot be installed until these Pis are updated: {outdated}",
-            outdated
-        )));
-    }
     let targets = targets(state, spec);
     if targets.is_empty() {
         Err(ApiError::unavailable(message!(
@@ -282,7 +272,7 @@ impl<'a> Completer<'a> {
     fn due(&mut self) -> Option<(FunctionName, Requirements, String, PythonFacts)> {
         let state = self.storage.bramble.state();
         let packages = state.packages();
-        if packages.locks.is_empty() || !controllers_before(&state, Release::V0_7).is_empty() {
+        if packages.locks.is_empty() {
             return None;
         }
         let uploads = packages

@@ -67,7 +67,7 @@ async fn node_metrics(
         .ok_or_else(|| {
             ApiError::conflict(message!(
                 "metrics.node-unavailable",
-                "{name} did not send its metrics; check that it is online and has version 0.7 or later",
+                "{name} did not send its metrics; check that it is online",
                 name
             ))
         })?;

@@ -46,7 +46,7 @@ fn a_bramble_in_use_gets_back_only_what_its_owner_selects() {
     nodes.change(0, "DELETE", "/system/functions", &json!({"functionName": "env"}));
     for path in [
         "/api/v1/users/mallory",
-        &format!("{last_year}?work=remove&erase=true"),
+        &format!("{last_year}?work=remove"),
         &format!("{this_year}/pupils/emil"),
     ] {
         nodes.change(0, "DELETE", path, &Value::Null);

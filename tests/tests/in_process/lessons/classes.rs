@@ -534,7 +534,7 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
     let absent = nodes.number(&absent.unwrap());
     nodes.unplug(absent);
     nodes.wait_for_up(0, 2);
-    class.change(&mut nodes, "DELETE", "?work=remove&erase=true", &Value::Null);
+    class.change(&mut nodes, "DELETE", "?work=remove", &Value::Null);
     nodes.wait("the first card's log to be clean", |nodes| {
         files_with(&nodes.folder(0).join("raft"), MARKER)
             .is_empty()
