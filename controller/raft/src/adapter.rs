@@ -3,7 +3,7 @@
 //! An RPC always returns an error if the peer is unreachable or too slow, or if its response cannot be decoded. An
 //! unreachable peer must never appear to have granted a pre-vote.
 
-use std::{future::Future, io, sync::Arc, time::Duration};
+use std::{future::Future, io, sync::Arc};
 
 use api::{NodeId, encoding::versioned};
 use bytes::Bytes;
@@ -19,17 +19,13 @@ use openraft::{
 use crate::{
     election::Elections,
     log::StoreError,
-    machine::{SnapshotData, Snapshots, Source, StoredSnapshot},
+    machine::{SnapshotData, Snapshots, Source},
     network::{
         AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, ChunkSender, Content, Peer, Peers,
-        SnapshotOutcome, SnapshotRequest, TransferOutcome, TransferRequest, Transfers, VoteOutcome,
-        VoteRequest, call, timeout_for,
+        TransferOutcome, TransferRequest, Transfers, VoteOutcome, VoteRequest, call, timeout_for,
     },
-    types::{Enveloped, Machine, Member, Types},
+    types::{Machine, Member, Types},
 };
-
-/// The largest RPC body that versions before 0.7 accept, in bytes.
-const OLD_MAX_CALL_BYTES: u64 = 64 << 20;
 
 /// Creates a [`Peer`] for every member that openraft calls.
 pub(crate) struct Network<M: Machine> {
@@ -90,22 +86,20 @@ impl<M: Machine> PeerNetwork<M> {
         if self.sends_heartbeats {
             return Ok(self.peer.send(call::APPEND, body, option.hard_ttl()).await?);
         }
-        if body.len() > self.chunks.chunk_bytes()
-            && let Some(response) = self.append_in_chunks(vote, &body).await?
-        {
-            return Ok(response);
+        if body.len() > self.chunks.chunk_bytes() {
+            return self.append_in_chunks(vote, &body).await;
         }
         let time_limit = timeout_for(body.len() as u64);
         let response = self.peer.send(call::APPEND, body, time_limit).await;
         Ok(response.inspect_err(|_| self.chunks.slow_down())?)
     }
 
-    /// Sends an encoded append request in chunks. Returns `None` if the peer's version does not support chunks.
+    /// Sends an encoded append request in chunks.
     async fn append_in_chunks(
         &mut self,
         vote: VoteOf<Types<M>>,
         body: &[u8],
-    ) -> Result<Option<AppendOutcome<M>>, RPCError<Types<M>>> {
+    ) -> Result<AppendOutcome<M>, RPCError<Types<M>>> {
         let checksum = crc32fast::hash(body);
         let mut header = ChunkHeader::<M> {
             vote,
@@ -116,12 +110,10 @@ impl<M: Machine> PeerNetwork<M> {
         loop {
             let offset = usize::try_from(header.offset).expect("within the body");
             let chunk = &body[offset..][..self.chunks.length(&header)];
-            match self.chunks.send(&self.peer, &mut header, chunk).await {
-                Ok(None) => {}
-                Ok(Some(ChunkResponse::Appended(response))) => return Ok(Some(response)),
-                Ok(Some(_)) => return Err(retry("the peer did not take the entries").into()),
-                Err(error) if error.is_unknown_call() => return Ok(None),
-                Err(error) => return Err(error.into()),
+            match self.chunks.send(&self.peer, &mut header, chunk).await? {
+                None => {}
+                Some(ChunkResponse::Appended(response)) => return Ok(response),
+                Some(_) => return Err(retry("the peer did not take the entries").into()),
             }
         }
     }
@@ -144,7 +136,8 @@ impl<M: Machine> PeerNetwork<M> {
         loop {
             let (offset, length) = (header.offset, self.chunks.length(&header));
             let chunk = store.on_disk(move |store| store.chunk(next_index, offset, length));
-            let chunk = chunk.await.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
+            let chunk = chunk.await.map_err(unreadable)?;
+            let chunk = chunk.ok_or_else(|| retry("a newer snapshot has replaced this one"))?;
             match self.chunks.send(&self.peer, &mut header, &chunk).await {
                 Ok(None) => store.mark_sending(),
                 Ok(Some(ChunkResponse::Installed { vote })) => return Ok(vote),
@@ -155,28 +148,11 @@ impl<M: Machine> PeerNetwork<M> {
                     verified.await.map_err(unreadable)?;
                     return Err(retry("the snapshot arrived damaged").into());
                 }
-                Err(error) if error.is_unknown_call() => break,
                 Err(error) => return Err(RPCError::from(error).into()),
             }
         }
-        if total > OLD_MAX_CALL_BYTES {
-            return Err(retry("the state is too large for the peer's version").into());
-        }
-        let stored = store.on_disk(move |store| store.load(next_index)).await;
-        let StoredSnapshot { meta, state } = stored.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
-        let state = Enveloped(state);
-        let body = versioned::encode(&SnapshotRequest { vote, meta, state });
-        // Allow an extra minute, because a peer without chunked transfers starts writing the snapshot only after
-        // receiving all of it.
-        let time_limit = timeout_for(total) + Duration::from_secs(60);
-        let response = self
-            .peer
-            .send::<SnapshotOutcome<M>>(call::SNAPSHOT, body.into(), time_limit);
-        Ok(response.await.map_err(RPCError::from)?.0.vote)
     }
 }
-
-const REPLACED: &str = "a newer snapshot has replaced this one";
 
 /// Returns an error that makes openraft back off and retry.
 fn retry<M: Machine>(reason: &'static str) -> Unreachable<Types<M>> {

@@ -97,8 +97,7 @@ pub enum InitializeError {
 /// Why an RPC from another controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The RPC name is unknown, because the caller runs a newer version. The caller recognises this error by the text
-    /// "knows no call".
+    /// The RPC name is unknown, because the caller runs a newer version.
     #[error("this controller knows no call `{0}`: update it")]
     Unknown(String),
     /// The request body is corrupt or has an unsupported format version.

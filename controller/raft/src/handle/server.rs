@@ -4,25 +4,20 @@
 //! refused, so that no member can vote or lead in another's name. RPCs are also refused if one of the two controllers
 //! has missed a recovery (see `recovery`).
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::atomic::Ordering;
 
 use api::{
     NodeId,
     encoding::versioned::{self, DecodeError, Versioned},
 };
 use bytes::Bytes;
-use openraft::{
-    Instant as _,
-    alias::{SnapshotOf, VoteOf},
-    async_runtime::WatchReceiver,
-};
+use openraft::{Instant as _, alias::VoteOf, async_runtime::WatchReceiver};
 
 use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
 use crate::{
-    machine::{SnapshotData, Source},
     network::{
-        AppendOutcome, AppendRequest, ProposeRequest, ProposeResponse, SnapshotOutcome, SnapshotRequest,
-        TransferOutcome, TransferRequest, VoteOutcome, VoteRequest, call,
+        AppendOutcome, AppendRequest, ProposeRequest, ProposeResponse, TransferOutcome, TransferRequest,
+        VoteOutcome, VoteRequest, call,
     },
     recovery::era,
     types::{Machine, Types},
@@ -79,21 +74,6 @@ impl<M: Machine> RaftHandle<M> {
                 response.vote_granted &= !self.has_live_leader(from).await?;
                 Ok(encode_response(&VoteOutcome::<M>(response)))
             }
-            call::SNAPSHOT => {
-                let SnapshotRequest::<M> { vote, meta, state } =
-                    self.decode_replicated(from, call::SNAPSHOT, &body)?;
-                drop(body);
-                self.check_vote(from, call::SNAPSHOT, &vote)?;
-                let snapshot = SnapshotOf::<Types<M>, _> {
-                    meta,
-                    snapshot: SnapshotData(Source::Memory(Arc::new(state.0))),
-                };
-                let installed = raft
-                    .install_full_snapshot(vote, snapshot)
-                    .await
-                    .map_err(stopped)?;
-                Ok(encode_response(&SnapshotOutcome::<M>(installed)))
-            }
             call::TRANSFER => {
                 let TransferRequest::<M>(request) = read(call::TRANSFER, &body)?;
                 self.check_vote(from, call::TRANSFER, request.from_leader())?;
@@ -126,7 +106,8 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Hands an encoded append request to Raft.
     pub(super) async fn append(&self, from: NodeId, body: &[u8]) -> Result<AppendOutcome<M>, CallError> {
-        let AppendRequest::<M>(request) = self.decode_replicated(from, call::APPEND, body)?;
+        let AppendRequest::<M>(request) =
+            versioned::decode(body).map_err(|source| self.decode_error(from, call::APPEND, source))?;
         self.check_vote(from, call::APPEND, &request.vote)?;
         self.inner.elections.observe_vote(&request.vote);
         let result = self.inner.raft.append_entries(request).await;
@@ -173,16 +154,6 @@ impl<M: Machine> RaftHandle<M> {
             self.inner.left_behind.store(true, Ordering::Relaxed);
         }
         Err(CallError::Recovered)
-    }
-
-    /// Decodes data that this controller must store.
-    fn decode_replicated<T: Versioned>(
-        &self,
-        from: NodeId,
-        rpc: &'static str,
-        body: &[u8],
-    ) -> Result<T, CallError> {
-        versioned::decode(body).map_err(|source| self.decode_error(from, rpc, source))
     }
 
     /// Returns the error for replicated data that this controller cannot decode. If the data needs a newer version,

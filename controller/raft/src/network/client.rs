@@ -135,12 +135,6 @@ impl<M: Machine> From<RequestError> for RPCError<Types<M>> {
 }
 
 impl RequestError {
-    /// Returns whether the RPC failed because the peer's version does not support it. Released versions report this
-    /// only in their error text.
-    pub(crate) fn is_unknown_call(&self) -> bool {
-        matches!(self, Self::Unreachable { source, .. } if source.to_string().contains("knows no call"))
-    }
-
     /// Whether the peer certainly did not receive the request. If so, a retry cannot cause it to be handled twice.
     pub(crate) fn was_not_delivered(&self) -> bool {
         matches!(self, Self::Unreachable { source, .. } if

@@ -5,15 +5,14 @@
 
 use api::{NodeId, encoding::versioned::Versioned};
 use openraft::{
-    alias::{LogIdOf, SnapshotMetaOf, VoteOf},
+    alias::{LogIdOf, VoteOf},
     raft,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::types::{Enveloped, Machine, Types};
 
-/// The largest RPC body that a controller accepts, in bytes. Only versions before 0.7 come near this limit, because
-/// they send a whole state or 256 entries of any size at once.
+/// The largest RPC body that a controller accepts, in bytes. It also limits an append request that is sent in chunks.
 pub const MAX_CALL_BYTES: usize = 256 << 20;
 
 /// The RPC names, as used in URL paths and log lines.
@@ -24,16 +23,13 @@ pub mod call {
     pub const VOTE: &str = "vote";
     /// Ask whether a vote would be given.
     pub const PRE_VOTE: &str = "pre_vote";
-    /// Send one chunk of a snapshot or a large append request. Versions before 0.7 do not support this call.
+    /// Send one chunk of a snapshot or a large append request.
     pub const CHUNK: &str = "piece";
-    /// Send the whole state at once. Used only if the sender or receiver runs a version before 0.7.
-    pub const SNAPSHOT: &str = "snapshot";
     /// Transfer leadership.
     pub const TRANSFER: &str = "transfer";
     /// Ask the leader to propose a command.
     pub const PROPOSE: &str = "propose";
-    /// Check whether the peer's process is listening. The request has no body. Versions before 0.6 respond with an
-    /// error, which also shows that they are listening.
+    /// Check whether the peer's process is listening. The request has no body.
     pub const PING: &str = "ping";
 }
 
@@ -61,10 +57,6 @@ message!(
 message!(
     /// The response to [`call::VOTE`] and [`call::PRE_VOTE`].
     VoteOutcome(raft::VoteResponse<Types<M>>), "vote answer"
-);
-message!(
-    /// The response to [`call::SNAPSHOT`].
-    SnapshotOutcome(raft::SnapshotResponse<Types<M>>), "snapshot answer"
 );
 message!(
     /// Body of [`call::TRANSFER`].
@@ -173,23 +165,6 @@ impl<M: Machine> From<raft::VoteRequest<Types<M>>> for VoteRequest<M> {
 
 impl<M: Machine> Versioned for VoteRequest<M> {
     const NAME: &'static str = "vote request";
-    const VERSION: u32 = 1;
-    const EXACT: bool = true;
-}
-
-/// Body of [`call::SNAPSHOT`].
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub struct SnapshotRequest<M: Machine> {
-    /// The leader's vote.
-    pub vote: VoteOf<Types<M>>,
-    /// The last entry contained in the state, and the membership at that point.
-    pub meta: SnapshotMetaOf<Types<M>>,
-    pub state: Enveloped<M>,
-}
-
-impl<M: Machine> Versioned for SnapshotRequest<M> {
-    const NAME: &'static str = "snapshot request";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
 }

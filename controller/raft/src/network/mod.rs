@@ -14,5 +14,5 @@ pub(crate) use client::{Peer, timeout_for};
 pub use messages::MAX_CALL_BYTES;
 pub use messages::{
     AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, Content, ProposeRequest, ProposeResponse,
-    SnapshotOutcome, SnapshotRequest, TransferOutcome, TransferRequest, VoteOutcome, VoteRequest, call,
+    TransferOutcome, TransferRequest, VoteOutcome, VoteRequest, call,
 };

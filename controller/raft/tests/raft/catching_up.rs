@@ -1,5 +1,5 @@
-//! Tests how a member catches up with a large state: over slow or broken links, with full or damaged SD cards, and when
-//! it runs version 0.6. The clock is paused.
+//! Tests how a member catches up with a large state: over slow or broken links, and with full or damaged SD cards. The
+//! clock is paused.
 
 use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
@@ -154,22 +154,8 @@ async fn snapshot_transfer_recovers_from_a_power_cut_and_a_disconnect() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn version_0_6_catches_up_without_chunked_transfers() {
-    let mut case = Case::far_behind().await;
-    case.bramble.link(case.lagging).is_old.store(true, SeqCst);
-    case.limit_link(100);
-    case.bramble.start(case.lagging).await;
-    // The receiver only pretends to be 0.6, so this also shows that the current version accepts the unchunked RPCs that
-    // 0.6 sends.
-    case.wait_until_caught_up().await;
-    assert!(case.received(call::SNAPSHOT) > STATE_BYTES / 2);
-    assert!(case.received(call::APPEND) > 1100 * KIB);
-}
-
-#[tokio::test(start_paused = true)]
 async fn append_requests_are_limited_in_size() {
     let mut case = Case::new().await;
-    case.bramble.link(case.lagging).is_old.store(true, SeqCst);
     case.bramble.kill(case.lagging);
     // This is too little data to trigger a snapshot.
     for _ in 0..9 {
@@ -177,8 +163,8 @@ async fn append_requests_are_limited_in_size() {
     }
     case.bramble.start(case.lagging).await;
     case.wait_until_caught_up().await;
-    let calls = case.bramble.link(case.lagging).calls.lock().clone();
-    assert!(calls.iter().all(|(_, bytes)| *bytes < 520 * KIB));
+    let largest = case.bramble.link(case.lagging).largest_content.load(SeqCst);
+    assert!((1..520 * 1024).contains(&largest), "{largest}");
 }
 
 #[tokio::test(start_paused = true)]

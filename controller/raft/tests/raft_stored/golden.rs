@@ -11,7 +11,7 @@ use ::raft::{
     machine::SnapshotHeader,
     network::{
         AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, Content, ProposeRequest, ProposeResponse,
-        SnapshotOutcome, SnapshotRequest, TransferOutcome, TransferRequest, VoteOutcome, VoteRequest,
+        TransferOutcome, TransferRequest, VoteOutcome, VoteRequest,
     },
 };
 use api::{NodeId, encoding::versioned::Versioned};
@@ -88,14 +88,6 @@ fn meta() -> SnapshotMeta<Leader, Membership<NodeId, Member>> {
     }
 }
 
-fn state() -> Numbers {
-    Numbers {
-        told: BTreeMap::from([(42, 1)]),
-        applied: 1,
-        ballast: Vec::new(),
-    }
-}
-
 #[test]
 fn log_records_match_golden_files() {
     let mut records = vec![Record::Begin(Box::new(Begin {
@@ -148,18 +140,8 @@ fn chunk_messages_match_golden_files() {
 }
 
 #[test]
-fn snapshot_messages_match_golden_files() {
+fn snapshot_header_matches_its_golden_file() {
     matches_golden("snapshot-header", &SnapshotHeader::<C> { meta: meta() });
-    let request = SnapshotRequest::<Numbers> {
-        vote: vote(true),
-        meta: meta(),
-        state: Enveloped(state()),
-    };
-    matches_golden("snapshot-request", &request);
-    matches_golden(
-        "snapshot-answer",
-        &SnapshotOutcome::<Numbers>(raft::SnapshotResponse::new(vote(true))),
-    );
 }
 
 #[test]
@@ -230,9 +212,9 @@ fn messages_from_a_past_release_decode_even_with_unknown_fields() {
             "append-request" => released::read_back::<AppendRequest<Numbers>>,
             "log-batch" => released::read_back::<Batch<C>>,
             "propose-request" => released::read_back::<ProposeRequest<Numbers>>,
-            "snapshot-answer" => released::read_back::<SnapshotOutcome<Numbers>>,
             "snapshot-header" => released::read_back::<SnapshotHeader<C>>,
-            "snapshot-request" => released::read_back::<SnapshotRequest<Numbers>>,
+            // No supported peer sends a snapshot in one call.
+            "snapshot-request" | "snapshot-answer" => continue,
             "transfer-request" => released::read_back::<TransferRequest<Numbers>>,
             "vote-answer" => released::read_back::<VoteOutcome<Numbers>>,
             "vote-request" => released::read_back::<VoteRequest<Numbers>>,

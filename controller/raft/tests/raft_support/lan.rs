@@ -12,12 +12,13 @@ use std::{
     time::Duration,
 };
 
-use api::NodeId;
+use api::{NodeId, encoding::versioned};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft::{
     BoxFuture, Leadership, Peers, RaftHandle, Timings, call,
     log::sim::{Latency, SimDisk},
+    network::ChunkHeader,
 };
 use tokio::{
     task::JoinSet,
@@ -48,8 +49,8 @@ struct Lan {
 pub(crate) struct Link {
     /// The link's speed, or 0 for unlimited.
     pub(crate) bytes_per_second: AtomicU64,
-    /// Whether the member runs version 0.6, which does not support chunked transfers.
-    pub(crate) is_old: AtomicBool,
+    /// The size of the largest content that has arrived in chunks.
+    pub(crate) largest_content: AtomicU64,
     /// The name and size of each call that has arrived.
     pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
     /// Ensures that this link carries only one RPC at a time.
@@ -115,10 +116,10 @@ impl Peers for Port {
             let peer = peer.filter(|_| !self.lan.blocked.lock().contains(&(self.me, to)));
             let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
             link.calls.lock().push((rpc, body.len()));
-            if rpc == call::CHUNK && link.is_old.load(Ordering::SeqCst) {
-                return Err(io::Error::other(
-                    "this controller knows no call `piece`: update it",
-                ));
+            if rpc == call::CHUNK {
+                let line = body.split(|byte| *byte == b'\n').next().unwrap();
+                let header: ChunkHeader<Numbers> = versioned::decode(line).unwrap();
+                link.largest_content.fetch_max(header.total, Ordering::SeqCst);
             }
             let response = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
             self.deliver(to).await;
