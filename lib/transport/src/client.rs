@@ -178,7 +178,7 @@ impl Client {
         matches!(timeout(PROBE_TIMEOUT, response).await, Ok(Ok(_)))
     }
 
-    /// Returns the port of `peer`'s portal, unless it is unreachable or runs 0.8 or earlier.
+    /// Returns the port of `peer`'s portal, unless it is unreachable.
     pub async fn http_port(&self, peer: Peer) -> Option<u16> {
         use api::leader::sync::{HTTP_PORT_HEADER, KNOWN_ROUTES_PATH};
 

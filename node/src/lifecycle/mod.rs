@@ -144,7 +144,6 @@ impl Node {
             peers,
             name: name.clone(),
             port,
-            secret: secret.clone(),
         };
         let screen_message = ScreenMessage::new(config.screen_message.clone());
         let name_file = config

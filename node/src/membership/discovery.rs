@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use agent::discovery::{Discovery as _, Event, Interfaces, Mdns, Peers};
 use api::{nodes::join::Announcement, settings::file::Peer};
 use tracing::warn;
-use transport::{NodeKey, join::JoinSecret};
+use transport::NodeKey;
 
 /// The interval between polls of each configured peer address, once this node belongs to a bramble.
 pub(crate) const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -21,15 +21,12 @@ pub(crate) struct DiscoveryConfig {
     pub(crate) name: String,
     /// This node's node-to-node port.
     pub(crate) port: u16,
-    /// The join key with which this node recognises others.
-    pub(crate) secret: Option<Arc<JoinSecret>>,
 }
 
 /// The sources of discovery events.
 pub(crate) struct NodeDiscovery {
     mdns: Option<Mdns>,
     peers: Peers,
-    secret: Option<Arc<JoinSecret>>,
 }
 
 impl NodeDiscovery {
@@ -51,7 +48,6 @@ impl NodeDiscovery {
                 discovery_config.peers.iter().cloned(),
                 poll_interval,
             ),
-            secret: discovery_config.secret.clone(),
         }
     }
 
@@ -80,16 +76,12 @@ impl NodeDiscovery {
 
     /// Waits for the next event. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Event {
-        let mut event = match &mut self.mdns {
+        match &mut self.mdns {
             None => self.peers.next().await,
             Some(mdns) => tokio::select! {
                 event = mdns.next() => event,
                 event = self.peers.next() => event,
             },
-        };
-        if let (Event::Sighted(sighting), Some(secret)) = (&mut event, &self.secret) {
-            secret.normalise_tag(&mut sighting.announcement.standing);
         }
-        event
     }
 }

@@ -1,8 +1,6 @@
 //! Derives secrets from the join key, which is the same on all SD cards of a bramble.
 
-use std::{iter, sync::Arc};
-
-use api::nodes::join::{KeyTag, Standing};
+use api::nodes::join::KeyTag;
 use argon2::{Algorithm, Argon2, Params, Version};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use icu_normalizer::ComposingNormalizerBorrowed;
@@ -48,9 +46,6 @@ pub enum JoinKeyError {
 pub struct JoinSecret {
     mac_key: Zeroizing<[u8; 32]>,
     tag: KeyTag,
-    /// The secret derived from the key exactly as typed, if normalising changes the key. It is needed because version
-    /// 0.1.0 does not normalise keys.
-    verbatim: Option<Arc<Self>>,
 }
 
 impl std::fmt::Debug for JoinSecret {
@@ -74,18 +69,7 @@ impl JoinSecret {
             long if long > MAX_LENGTH => return Err(JoinKeyError::TooLong(long)),
             _ => {}
         }
-        let normalised = normalise_join_key(text);
-        let verbatim = (normalised != text)
-            .then(|| Self::stretch_verbatim(text))
-            .transpose()?;
-        Ok(Self {
-            verbatim: verbatim.map(Arc::new),
-            ..Self::stretch_verbatim(&normalised)?
-        })
-    }
-
-    /// Stretches `text` exactly as it was typed.
-    pub(super) fn stretch_verbatim(text: &str) -> Result<Self, JoinKeyError> {
+        let text = normalise_join_key(text);
         let fail = |error: argon2::Error| JoinKeyError::Stretch(error.to_string());
         let params = Params::new(MEMORY_KIB, PASSES, 1, Some(32)).map_err(fail)?;
         let mut stretched = Zeroizing::new([0; 32]);
@@ -98,24 +82,7 @@ impl JoinSecret {
         Ok(Self {
             mac_key,
             tag: KeyTag::from_bytes(tag),
-            verbatim: None,
         })
-    }
-
-    /// Returns the forms of the key that another node may hold, normalised and verbatim.
-    pub(super) fn forms(self: &Arc<Self>) -> impl Iterator<Item = &Arc<Self>> {
-        iter::once(self).chain(&self.verbatim)
-    }
-
-    /// If another node's `standing` contains the tag of the key as typed, replaces that tag with the tag of the
-    /// normalised key.
-    pub fn normalise_tag(&self, standing: &mut Standing) {
-        let (Standing::Candidate { key } | Standing::Member { key, .. }) = standing;
-        if let Some(verbatim) = &self.verbatim
-            && *key == Some(verbatim.tag)
-        {
-            *key = Some(self.tag);
-        }
     }
 
     /// Returns the tag that identifies this key in announcements.

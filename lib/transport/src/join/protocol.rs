@@ -307,8 +307,6 @@ pub(super) struct VerifiedHost {
     pub(super) fingerprint: Fingerprint,
     /// The hash of the greeting text that the host's proof covers.
     greeting_hash: Bytes32,
-    /// The form of the join key (normalised or as typed) that the host uses.
-    secret: Option<Arc<JoinSecret>>,
 }
 
 /// The joiner's side of one join session.
@@ -358,17 +356,13 @@ impl Joiner {
             _ => return Err(JoinError::UnexpectedMessage),
         };
         let greeting_hash = hash(payload.as_bytes());
-        let secret = match &self.secret {
-            Some(secret) => {
-                let proof = proof.ok_or(JoinError::HostHasNoKey)?.0;
-                let payload = [hash(&self.hello), greeting_hash];
-                let matches_proof = |form: &&Arc<JoinSecret>| {
-                    verify_proof(form, Prover::Host, &self.channel, &payload, &proof)
-                };
-                Some(secret.forms().find(matches_proof).ok_or(JoinError::WrongKey)?)
+        if let Some(secret) = &self.secret {
+            let proof = proof.ok_or(JoinError::HostHasNoKey)?.0;
+            let payload = [hash(&self.hello), greeting_hash];
+            if !verify_proof(secret, Prover::Host, &self.channel, &payload, &proof) {
+                return Err(JoinError::WrongKey);
             }
-            None => None,
-        };
+        }
         let greeting = decode::<Greeting>(payload.as_bytes()).map_err(JoinError::InvalidMessage)?;
         let authority = greeting
             .authority
@@ -384,7 +378,6 @@ impl Joiner {
             ),
             authority,
             greeting_hash,
-            secret: secret.cloned(),
         })
     }
 
@@ -428,7 +421,7 @@ impl Joiner {
             certificate_request: Blob(certificate_request),
         };
         let payload = String::from_utf8(encode(&request)).expect("JSON is text");
-        let proof = host.secret.as_ref().map(|secret| {
+        let proof = self.secret.as_ref().map(|secret| {
             let transcript = [hash(&self.hello), host.greeting_hash, hash(payload.as_bytes())];
             Blob(prove(secret, Prover::Joiner, &self.channel, &transcript))
         });
@@ -437,7 +430,7 @@ impl Joiner {
 
     /// Encodes the message that ends a verification-only session. Returns `None` if the joiner has no join key.
     pub(super) fn closing_message(&self, host: &VerifiedHost) -> Option<Vec<u8>> {
-        let secret = host.secret.as_deref()?;
+        let secret = self.secret.as_deref()?;
         let transcript = [hash(&self.hello), host.greeting_hash];
         let proof = Blob(prove(secret, Prover::Joiner, &self.channel, &transcript));
         Some(encode(&FromJoiner::Enough { proof }))

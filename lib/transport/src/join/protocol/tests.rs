@@ -127,29 +127,12 @@ fn nodes_with_the_same_join_key_authenticate_each_other() {
 }
 
 #[test]
-fn joiner_falls_back_to_the_verbatim_key_for_older_hosts() {
+fn host_accepts_an_equivalent_spelling_of_the_key() {
     let world = World::new();
-    let key = "Mu\u{308}ller\u{a0}Straße fu\u{308}nf";
-    let legacy = Arc::new(JoinSecret::stretch_verbatim(key).unwrap());
-    let current = Arc::new(JoinSecret::stretch(key).unwrap());
-    let (request, _) = run_session(&world, Some(&legacy), Some(&current)).unwrap();
-    assert!(request.proved);
-
-    let mut standing = Standing::Candidate {
-        key: Some(legacy.tag()),
-    };
-    assert_ne!(legacy.tag(), current.tag());
-    current.normalise_tag(&mut standing);
-    assert_eq!(
-        standing,
-        Standing::Candidate {
-            key: Some(current.tag())
-        }
-    );
-    // A current host accepts an equivalent spelling of the key.
+    let key = Arc::new(JoinSecret::stretch("Mu\u{308}ller\u{a0}Straße fu\u{308}nf").unwrap());
     let equivalent = Arc::new(JoinSecret::stretch("Müller Straße fünf").unwrap());
     assert!(
-        run_session(&world, Some(&current), Some(&equivalent))
+        run_session(&world, Some(&key), Some(&equivalent))
             .unwrap()
             .0
             .proved
