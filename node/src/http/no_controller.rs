@@ -66,7 +66,6 @@ impl NoController<'_> {
             .map(|(name, _)| name.name().to_owned())
             .collect();
         let pi = |(id, address): (&NodeId, &SocketAddr)| KnownPi {
-            // A leader that runs an earlier version sends only the names of controllers.
             name: self.routes.names.get(id).cloned().unwrap_or_else(|| id.tail()),
             address: address.ip(),
             answers: is_reachable(id),

@@ -183,8 +183,7 @@ pub(crate) async fn follow(
     let (mut bramble, mut changes) = (channels.current.subscribe(), gateway.changes());
     loop {
         let (routes, latest) = (gateway.routes(), orders.borrow_and_update().clone());
-        // Prefer the node names in the leader's orders. A leader on version 0.7 lists them only in the routing table,
-        // where a new name can arrive late.
+        // Prefer the node names in the leader's orders. A new name can reach the routing table late.
         let mut nodes = match latest.as_deref().filter(|orders| !orders.node_names.is_empty()) {
             Some(orders) => orders.node_names.clone(),
             None => routes.names.values().cloned().collect(),

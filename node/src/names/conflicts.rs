@@ -155,7 +155,7 @@ impl Surroundings<'_> {
             let is_modified = nodes.iter().any(|node| node.modified_by_user);
             (
                 is_modified,
-                nodes.iter().any(|node| node.young != Some(true)),
+                nodes.iter().any(|node| !node.young),
                 Reverse(seen.bramble),
             )
         };

@@ -20,7 +20,7 @@ use api::{
     nodes::join::{Sighting, Standing},
 };
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
-use http::{Request, StatusCode};
+use http::Request;
 use tokio::{
     sync::watch,
     task::JoinSet,
@@ -33,7 +33,7 @@ use super::{
     NameChannels, Neighbours, OwnAnnouncement,
     app_link::AppLink,
     conflicts::{Conflict, NameState, Step, Surroundings},
-    rank::{self, Rank, Response},
+    rank::{self, Rank},
 };
 
 /// How often this node asks a higher-ranked member which names that member claims.
@@ -268,18 +268,15 @@ impl Publisher {
         for (position, superior) in (1_u32..).zip(superiors) {
             verdicts.push(async move {
                 sleep(HEAD_START * position.ilog2()).await;
-                let request = tokio::spawn(timeout(
-                    REQUEST_TIMEOUT,
-                    fetch_claim(client.clone(), superior.peer),
-                ));
-                let Ok(Ok(Ok(Some(response)))) = timeout(RESPONSE_TIMEOUT, request).await else {
+                let request = tokio::spawn(timeout(REQUEST_TIMEOUT, fetch_claim(client.clone(), superior)));
+                let Ok(Ok(Ok(Some(claim)))) = timeout(RESPONSE_TIMEOUT, request).await else {
                     return Vec::new();
                 };
                 let claimed = apps
                     .iter()
-                    .filter(|app| rank::defers_app(own, network, app, &superior, &response));
+                    .filter(|app| rank::defers(own, network, app, superior, &claim));
                 let mut claimed: Vec<String> = claimed.cloned().collect();
-                if rank::defers(own, network, name, &superior, &response) {
+                if rank::defers(own, network, name, superior, &claim) {
                     claimed.push(name.to_owned());
                 }
                 claimed
@@ -297,12 +294,8 @@ impl Publisher {
 }
 
 /// Asks another member which names it claims.
-async fn fetch_claim(client: Client, peer: Peer) -> Option<Response> {
+async fn fetch_claim(client: Client, peer: Peer) -> Option<NameClaim> {
     let request = Request::get(CLAIM_PATH).body(Body::empty()).ok()?;
     let response = client.request(peer, request).await.ok()?;
-    if response.status() == StatusCode::NOT_FOUND {
-        return Some(Response::Unsupported);
-    }
-    let claim = read_value(response.into_body(), MAX_CLAIM_BYTES).await;
-    claim.map(Response::Claim)
+    read_value(response.into_body(), MAX_CLAIM_BYTES).await
 }

@@ -45,28 +45,13 @@ pub(super) fn term(standing: &Standing) -> Option<u64> {
     }
 }
 
-/// A member that may outrank this node on a network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Superior {
-    /// The member's id, and its address on the network that it shares with this node.
-    pub(super) peer: Peer,
-    announces_leadership: bool,
-}
-
-/// A member's response when asked which names it claims.
-pub(super) enum Response {
-    Claim(NameClaim),
-    /// The member runs a version before 0.8. Such a member publishes the name if and only if it is the leader.
-    Unsupported,
-}
-
 /// Returns the higher-ranked members to query, starting with the one ranked just above this node. That member normally
-/// claims the name, so each node is usually queried by only one other node.
+/// claims the name, so each node is usually queried by only one other node. The addresses are those on `network`.
 pub(super) fn superiors<'a>(
     own: Rank,
     network: &Network,
     members: impl Iterator<Item = &'a Sighting>,
-) -> Vec<Superior> {
+) -> Vec<Peer> {
     let ranked = members.filter_map(|sighting| {
         let (id, term) = (sighting.announcement.node, term(&sighting.announcement.standing));
         let address = *sighting
@@ -74,29 +59,16 @@ pub(super) fn superiors<'a>(
             .iter()
             .find(|address| network.contains(**address))?;
         let rank = Rank::new(id, term, sighting.addresses.iter().map(std::net::SocketAddr::ip));
-        let superior = Superior {
-            peer: Peer { id, address },
-            announces_leadership: term.is_some(),
-        };
-        (rank > own || superior.announces_leadership).then_some((rank, superior))
+        (rank > own).then_some((rank, Peer { id, address }))
     });
     let mut ranked: Vec<_> = ranked.collect();
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, superior)| superior).collect()
 }
 
-/// Returns whether this node should leave `name` on `network` to a higher-ranked member, given that member's response.
-pub(super) fn defers(
-    own: Rank,
-    network: &Network,
-    name: &str,
-    superior: &Superior,
-    response: &Response,
-) -> bool {
-    let Response::Claim(claim) = response else {
-        return superior.announces_leadership;
-    };
-    let Peer { id, address } = superior.peer;
+/// Returns whether this node should leave `name` on `network` to a higher-ranked member, given that member's claim.
+pub(super) fn defers(own: Rank, network: &Network, name: &str, superior: Peer, claim: &NameClaim) -> bool {
+    let Peer { id, address } = superior;
     let mut shared = claim
         .networks
         .iter()
@@ -113,17 +85,6 @@ pub(super) fn defers(
             rank.reach > own.reach || best.any(|address| network.address_in_subnet_of(*address).is_some());
         claimed.names.contains(name) && rank > own && is_as_reachable
     })
-}
-
-/// Like [`defers`], but for an app's name. Nodes on version 0.7 never publish or serve app names.
-pub(super) fn defers_app(
-    own: Rank,
-    network: &Network,
-    name: &str,
-    superior: &Superior,
-    response: &Response,
-) -> bool {
-    matches!(response, Response::Claim(_)) && defers(own, network, name, superior, response)
 }
 
 #[cfg(test)]
@@ -147,7 +108,6 @@ mod tests {
         term: Option<u64>,
         announced_term: Option<u64>,
         is_on: bool,
-        is_updated: bool,
     }
 
     fn pi(number: u8) -> Pi {
@@ -157,7 +117,6 @@ mod tests {
             term: None,
             announced_term: None,
             is_on: true,
-            is_updated: true,
         }
     }
 
@@ -203,18 +162,15 @@ mod tests {
             }
         }
 
-        fn response(self) -> Response {
-            if !self.is_updated {
-                return Response::Unsupported;
-            }
+        fn claim(self) -> NameClaim {
             let network = NetworkClaim {
                 addresses: self.addresses().map(|address| address.ip()).into(),
                 names: ["bramble".to_owned()].into(),
             };
-            Response::Claim(NameClaim {
+            NameClaim {
                 term: self.term,
                 networks: vec![network],
-            })
+            }
         }
 
         fn publishes(self, all: &[Self]) -> bool {
@@ -228,15 +184,15 @@ mod tests {
             let others = all.iter().filter(|other| other.number != self.number);
             let sightings: Vec<_> = others.map(|other| other.sighting()).collect();
             !superiors(own, &network, sightings.iter()).iter().any(|superior| {
-                let other = all.iter().find(|other| other.id() == superior.peer.id).unwrap();
-                other.is_on && defers(own, &network, "bramble", superior, &other.response())
+                let other = all.iter().find(|other| other.id() == superior.id).unwrap();
+                other.is_on && defers(own, &network, "bramble", *superior, &other.claim())
             })
         }
     }
 
-    /// Returns the numbers of the Pis that publish the name, counting only those on the current version.
+    /// Returns the numbers of the Pis that publish the name.
     fn publishers(all: &[Pi]) -> Vec<u8> {
-        let running = all.iter().filter(|pi| pi.is_on && pi.is_updated);
+        let running = all.iter().filter(|pi| pi.is_on);
         running
             .filter(|pi| pi.publishes(all))
             .map(|pi| pi.number)
@@ -271,26 +227,6 @@ mod tests {
     }
 
     #[test]
-    fn outdated_node_is_expected_to_publish_the_name_only_as_leader() {
-        let outdated = |pi| Pi {
-            is_updated: false,
-            ..pi
-        };
-        assert_eq!(publishers(&[pi(1), outdated(leader(2))]), [0; 0]);
-        assert_eq!(
-            publishers(&[
-                pi(1),
-                Pi {
-                    is_on: false,
-                    ..outdated(leader(2))
-                }
-            ]),
-            [1]
-        );
-        assert_eq!(publishers(&[outdated(pi(1)), pi(2)]), [2]);
-    }
-
-    #[test]
     fn node_publishes_an_app_name_unless_a_higher_ranked_node_claims_it() {
         let [v4, v6] = pi(1).addresses().map(|address| address.ip());
         let network = Network {
@@ -300,11 +236,9 @@ mod tests {
         };
         let own = Rank::new(pi(1).id(), None, [v4, v6]);
         let superior = superiors(own, &network, [leader(2).sighting()].iter())[0];
-        let is_deferred =
-            |name: &str, response: Response| defers_app(own, &network, name, &superior, &response);
-        assert!(is_deferred("bramble", leader(2).response()));
-        assert!(!is_deferred("shop-bramble", leader(2).response()));
-        assert!(!is_deferred("shop-bramble", Response::Unsupported));
+        let is_deferred = |name: &str| defers(own, &network, name, superior, &leader(2).claim());
+        assert!(is_deferred("bramble"));
+        assert!(!is_deferred("shop-bramble"));
     }
 
     #[test]

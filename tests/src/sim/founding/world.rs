@@ -276,9 +276,9 @@ impl World {
         Duration::from_millis(self.now - self.cards[card].joined)
     }
 
-    fn young(&self, card: usize) -> Option<bool> {
+    fn young(&self, card: usize) -> bool {
         let is_young = self.age(card) < BootstrapTimings::usual().youth;
-        (self.scenario.bug != Some(FoundingBug::AgeIsIgnored)).then_some(is_young)
+        is_young && self.scenario.bug != Some(FoundingBug::AgeIsIgnored)
     }
 
     fn sighting(&self, card: usize) -> Option<Sighting> {
@@ -294,7 +294,7 @@ impl World {
                     Role::Node
                 },
                 modified_by_user: self.used.contains(bramble),
-                young: self.young(card),
+                young: Some(self.young(card)),
             },
         };
         Some(sighting(self.cards[card].id, standing))

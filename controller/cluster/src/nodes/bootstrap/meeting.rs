@@ -27,9 +27,8 @@ pub struct SeenBramble {
     pub key: Option<KeyTag>,
     /// Whether a user has ever modified the bramble.
     pub modified_by_user: bool,
-    /// Whether the bramble was founded moments ago. `None` if the announcing node runs a version before 0.7, which
-    /// ignores age and ranks brambles by id.
-    pub young: Option<bool>,
+    /// Whether the bramble was founded moments ago.
+    pub young: bool,
 }
 
 impl SeenBramble {
@@ -46,7 +45,7 @@ impl SeenBramble {
                 bramble,
                 key,
                 modified_by_user,
-                young,
+                young: young.unwrap_or_default(),
             }),
             Standing::Candidate { .. } => None,
         }
@@ -55,14 +54,7 @@ impl SeenBramble {
 
 /// Returns the higher-ranked bramble, which survives if one of the two must dissolve.
 pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
-    let by_age = one.young.is_some() && other.young.is_some();
-    let rank = |seen: &SeenBramble| {
-        (
-            !seen.modified_by_user,
-            seen.young.filter(|_| by_age),
-            seen.bramble,
-        )
-    };
+    let rank = |seen: &SeenBramble| (!seen.modified_by_user, seen.young, seen.bramble);
     if rank(&one) <= rank(&other) { one } else { other }
 }
 
@@ -91,7 +83,7 @@ pub fn is_destination(standing: &Standing) -> bool {
 /// unaware of each other for long enough that a user modifies both.
 pub fn search_interval(ours: SeenBramble, uptime: Duration, timings: &BootstrapTimings) -> Option<Duration> {
     match (ours.modified_by_user, ours.young) {
-        (_, Some(true)) => Some(SEARCH_INTERVALS.0),
+        (_, true) => Some(SEARCH_INTERVALS.0),
         (true, _) => None,
         (false, _) if uptime < timings.youth => Some(SEARCH_INTERVALS.0),
         (false, _) => Some(SEARCH_INTERVALS.1),
@@ -145,9 +137,10 @@ pub fn should_switch(
     theirs: SeenBramble,
     timings: &BootstrapTimings,
 ) -> bool {
-    let timeout = match ours.young {
-        Some(true) if !runs_controller => timings.young_orphan_timeout,
-        _ => timings.orphan_timeout,
+    let timeout = if ours.young && !runs_controller {
+        timings.young_orphan_timeout
+    } else {
+        timings.orphan_timeout
     };
     silence >= timeout
         && !ours.modified_by_user

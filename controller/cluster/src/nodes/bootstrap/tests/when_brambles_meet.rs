@@ -7,13 +7,13 @@ fn seen_bramble(number: u128, key: Option<KeyTag>, modified_by_user: bool) -> Se
         bramble: bramble(number),
         key,
         modified_by_user,
-        young: Some(false),
+        young: false,
     }
 }
 
 fn young(bramble: SeenBramble) -> SeenBramble {
     SeenBramble {
-        young: Some(true),
+        young: true,
         ..bramble
     }
 }
@@ -128,19 +128,6 @@ fn unmodified_new_bramble_dissolves_into_an_established_one() {
         meet(young(seen_bramble(3, Some(KEY), true)), established),
         Meeting::TheyDissolve
     );
-}
-
-#[test]
-fn age_is_ignored_when_meeting_a_bramble_of_an_older_release() {
-    for ours in all() {
-        for theirs in all() {
-            let legacy = |bramble| SeenBramble {
-                young: None,
-                ..bramble
-            };
-            assert_eq!(meet(ours, legacy(theirs)), meet(legacy(ours), legacy(theirs)));
-        }
-    }
 }
 
 #[test]
