@@ -17,13 +17,25 @@ const images = new WeakMap();
 let drawn = "";
 
 /**
+ * Returns the value of one result of `bramble.map`. JavaScript's workers send a plain value as the JSON of `[value]`.
+ * @param {unknown} result
+ */
+function unpacked(result) {
+  try {
+    return typeof result === "string" ? JSON.parse(result)[0] : result;
+  } catch {
+    return null;
+  }
+}
+
+/**
  * Returns a span's result if it is a grid of numbers. `bramble.map` wraps its results in an object.
  * @param {Span} span
  * @returns {number[][] | null}
  */
 function gridOf({ result = "null" }) {
   const value = JSON.parse(result);
-  const rows = value?.results?.length === 1 ? value.results[0] : value;
+  const rows = value?.results?.length === 1 ? unpacked(value.results[0]) : value;
   const isRow = (/** @type {unknown} */ row) => Array.isArray(row) && row.length === rows[0].length && row.every(Number.isFinite);
   return Array.isArray(rows) && rows[0]?.length && rows.every(isRow) ? rows : null;
 }

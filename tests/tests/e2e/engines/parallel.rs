@@ -19,12 +19,8 @@ struct Editor {
 
 impl Editor {
     fn new(runtime: &str, file: &'static str) -> Self {
-        Self::with_variables(runtime, file, &json!({}))
-    }
-
-    fn with_variables(runtime: &str, file: &'static str, variables: &Value) -> Self {
         let demo = Demo::builder().nodes(1).start();
-        demo.deploy(json!({"service": "work", "envVars": variables, "labels": {"com.openfaas.scale.max": "1"}, "source": {"runtime": runtime, "files": {file: "1"}}}));
+        demo.deploy(json!({"service": "work", "labels": {"com.openfaas.scale.max": "1"}, "source": {"runtime": runtime, "files": {file: "1"}}}));
         Self { demo, file }
     }
 
@@ -88,7 +84,7 @@ const PYTHON: &[(&str, &str)] = &[
     ),
     (
         "print(bramble.map(lambda x: x, [b'\\xff', {'a': (None, 10 ** 20)}, 'ü']), bramble.map(abs, iter([])))",
-        "[b'\\xff', {'a': [None, 100000000000000000000]}, 'ü'] []",
+        "[b'\\xff', {'a': (None, 100000000000000000000)}, 'ü'] []",
     ),
     (
         "import functools\n@functools.cache\ndef fib(n): return n if n < 2 else fib(n - 1) + fib(n - 2)\nprint(bramble.map(fib, [50]))",
@@ -115,7 +111,7 @@ const PYTHON: &[(&str, &str)] = &[
         "handler.py, line 3: a number cannot be divided by zero.",
     ),
     (
-        "print(*bramble.map(lambda n: 1 / n, [2, 1, 0], chunksize=2, return_exceptions=True))",
+        "print(bramble.map(lambda n: 1 / n, [2, 1, 0], chunksize=2, return_exceptions=True)[2].message)",
         "item 2 (`0`) failed in line 2 of handler.py: ZeroDivisionError",
     ),
     (
@@ -131,10 +127,9 @@ const PYTHON: &[(&str, &str)] = &[
         "Remove the brackets after `f`",
     ),
     ("bramble.map(lambda n: exit(), [1])", "cannot end the program"),
-    ("bramble.map(complex, [1])", "`map_mode=exact`"),
     (
-        "import sys\nsys.stderr = sys.stdout\nbramble.map(divmod, [1], [2])",
-        "converted a value of type `tuple`",
+        "import os\nos.environ['map_mode'] = 'plain'\nbramble.map(abs, [1])",
+        "Remove the variable",
     ),
     (
         "import random\nbramble.map(random.seed, [7])\nprint(bramble.map(lambda _: random.random(), [0]) != [random.Random(7).random()])",
@@ -149,20 +144,10 @@ const PYTHON: &[(&str, &str)] = &[
         "import os\nfound = bramble.map(lambda n: os._exit(1) if n == 9 else n, range(60), return_exceptions=True)\nprint([n for n in range(60) if found[n] != n])",
         "[9]",
     ),
-    // A chunk of job items in the format that Bramble 0.7 sends.
-    (
-        "import json, marshal, pickle\nfrom _bramble.jobs import connection, task\n\
-         class Old:\n def __reduce__(self): return task.new_function, (marshal.dumps((lambda n: (n, k)).__code__), {}, None), ({'k': 2}, {}, []), None, None, task.fill_function\n\
-         chunk = {'task': task.VERSION + ' ' + task.to_text(pickle.dumps(Old())), 'calls': [[[1], {}]]}\n\
-         print(list(connection.run(iter([json.dumps(chunk).encode()]), None, 1)))",
-        "'results': [[1, 2]], 'errors': {}",
-    ),
     (
         "a, b = bramble.map(int, ['x', '1'], return_exceptions=True)\nprint(isinstance(a, ValueError), a.index, b)",
         "True 0 1",
     ),
-    ("bramble.map(len, [{1}])", "line 2: `set` cannot be an item"),
-    ("bramble.map(lambda n: {n: 1}, [1])", "dictionary key `1`"),
     (
         "f = open(__file__)\nbramble.map(lambda n: f.read(), [1])",
         "cannot be sent to other Pis",
@@ -205,7 +190,7 @@ const JAVASCRIPT: &[(&str, &str)] = &[
         "handler.js, line 3: item 1 (`0`) failed in line 3 of handler.js: zero",
     ),
     (
-        "const [a, b] = await bramble.map((n) => 1 / n, [0, 1], {returnErrors: true});\nconsole.log(a instanceof bramble.Error, a.index, b);",
+        "const [a, b] = await bramble.map((n) => Number(1n / BigInt(n)), [0, 1], {returnErrors: true});\nconsole.log(a instanceof bramble.Error, a.index, b);",
         "true 0 1",
     ),
     (
@@ -213,8 +198,8 @@ const JAVASCRIPT: &[(&str, &str)] = &[
         "`k` cannot be sent",
     ),
     (
-        "await bramble.map((n) => n, [new Set()]);",
-        "`Set` cannot be an item",
+        "await bramble.map((n) => n, [new WeakSet()]);",
+        "`WeakSet` cannot be an item",
     ),
     (
         "await bramble.map((n) => n, [1], {chunksize: 2});",

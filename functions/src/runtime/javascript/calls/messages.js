@@ -46,7 +46,7 @@ module.exports = {
   "map-not-a-function": "the first argument must be a function from your program. Write its name without brackets, as in `bramble.map(square, numbers)`.",
   "map-too-large": "the function and its variables are larger than {limit} KiB. Pass large data as items instead.",
   "map-outside-call": "a job can only start during a call. Move `bramble.map` into the handler.",
-  "map-value": "`{kind}` cannot be an item or a result. Use numbers, strings, bytes, arrays, plain objects, `true`, `false` or `null`. For more types, set the variable `map_mode=exact`.",
+  "map-mode": "`map_mode` cannot be `{value}`. Remove the variable, because `bramble.map` is always exact.",
   "map-exact-value": "`{kind}` cannot be an item or a result, because it cannot be copied exactly. Use the data that it holds instead.",
   "map-hidden-state": "`{name}` cannot be sent to other Pis, because it holds a value (`{kind}`) that cannot be copied exactly. Create it inside the function, or use plain data.",
   "map-option": "invalid option `{name}`. Use a whole number of at least 1 for `chunkSize` and `nodes`, and `true` or `false` for `ordered` and `returnErrors`.",

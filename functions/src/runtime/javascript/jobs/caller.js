@@ -5,13 +5,9 @@ const hooks = require("../node/hooks.js");
 const host = require("../node/host.js");
 const { Reader } = require("./graph.js");
 const { Task } = require("./task.js");
-const { isExact, parse, plain, plainResult } = require("./values.js");
 
 /** Requests are held in memory, so more input than this becomes several jobs in a row. */
 const JOB_BYTES = 2 << 20;
-
-/** Makes a worker that runs version 0.7 respond without any results, instead of failing. */
-const EMPTY_TASK = { task: JSON.stringify({ main: "null", files: {} }), items: [] };
 
 /** @typedef {{index: number, value: unknown, text: string, values: unknown[]}} Item */
 /** @typedef {{result?: unknown, failure?: any, status?: number}} Outcome */
@@ -25,9 +21,6 @@ function notify(text) {
   if (!notices.has(text)) hooks.write(`bramble.map: ${text}\n`, true);
   notices.add(text);
 }
-
-/** @param {string} kind */
-const notifyConversion = (kind) => notify(`a value (\`${kind}\`) was converted to plain data. To keep values as they are, set the variable map_mode=exact.`);
 
 /** Pauses the call's time limit during `work`. @template T @param {() => Promise<T>} work */
 function asJob(work) {
@@ -46,7 +39,7 @@ async function run({ send, refusal, translated, HelperError }, chunks, { nodes =
   const headers = ["x-bramble-task", host.folder.split("/").pop()];
   const reply = await asJob(() => send("POST", "/map", `?${query.join("&")}`, [chunks.join("\n")], undefined, headers));
   if (reply.status !== 200) throw refusal(reply);
-  const lines = asText(reply.body).trimEnd().split("\n").map(parse);
+  const lines = asText(reply.body).trimEnd().split("\n").map((line) => JSON.parse(line));
   const { error, status, error_i18n: message } = lines.at(-1);
   if (error) throw translated(new HelperError(error, status), message?.id, message?.args);
   return lines;
@@ -63,16 +56,6 @@ function errorOf({ translated, HelperError }, { index, value }, { failure: { rea
   return Object.assign(error, { index, stack: place ? `    at ${place.join(":")}:1\n` : "" });
 }
 
-/** Returns an item as version 0.7 passed it. @param {unknown} item */
-function converted(item) {
-  let isChanged = false;
-  const data = plain(item, (kind) => {
-    isChanged = true;
-    notifyConversion(kind);
-  });
-  return isChanged ? parse(JSON.stringify(data)) : item;
-}
-
 /** One use of `bramble.map`. */
 class Mapping {
   /** @type {Item[]} */
@@ -85,15 +68,11 @@ class Mapping {
   constructor(work, iterable) {
     this.#call = caller(work, iterable);
     const task = (this.#task = new Task(work));
-    const seesArray = isExact && task.arity > 2;
+    const seesArray = task.arity > 2;
     this.#array = task.table.add(seesArray ? arrayOf(iterable) : undefined);
     task.mayRunInCaller ||= seesArray;
-    if (!isExact && work.length > 1) notify("the function only receives the item. To pass its index too, set the variable map_mode=exact.");
     // Each item is copied at once, because a generator may reuse an object.
-    for (const [index, item] of entriesOf(iterable)) {
-      const value = isExact || (task.table.references.has(item) && plain(item, () => {})) ? item : converted(item);
-      this.#items.push({ index, value, ...task.packItem(value) });
-    }
+    for (const [index, value] of entriesOf(iterable)) this.#items.push({ index, value, ...task.packItem(value) });
   }
 
   /** Passes each item to `receive` with its outcome. @param {any} helpers @param {Options} options @param {(item: Item, outcome: Outcome) => void} receive */
@@ -111,7 +90,7 @@ class Mapping {
       const [groups, chunks] = /** @type {[Item[][], string[]]} */ ([[], []]);
       for (let size = 0; next < items.length && size < JOB_BYTES; next += chunkSize) {
         const group = items.slice(next, next + chunkSize);
-        const chunk = JSON.stringify({ ...EMPTY_TASK, isExact, graph, packed: group.map(({ index, text }) => [index, text]) });
+        const chunk = JSON.stringify({ isExact: true, graph, packed: group.map(({ index, text }) => [index, text]) });
         groups.push(group);
         chunks.push(chunk);
         size += chunk.length;
@@ -125,12 +104,11 @@ class Mapping {
   /** @param {Item} item @param {any} line @param {number} position @returns {Outcome | Promise<Outcome>} */
   #outcome(item, { status, result: chunk }, position) {
     if (status !== 200) return { status, failure: { reason: String(chunk).trim() } };
+    // The previous release gives no results unless the function sets `map_mode`.
     if (chunk.results.length === 0) return this.#runHere(item, "a Pi has not been updated yet.");
     if (chunk.usedFiles && hooks.ownFiles.areChanged) return this.#runHere(item, "the function uses files, and this program has changed some.");
-    if (chunk.converted) notifyConversion(chunk.converted);
     const failure = chunk.errors[position];
     if (failure) return failure.isRefusal && this.#task.mayRunInCaller ? this.#runHere(item, failure.reason) : { failure };
-    if (!isExact) return { result: chunk.results[position] };
     const [root, nodes] = JSON.parse(chunk.results[position]);
     return { result: nodes ? new Reader(nodes, [this.#task.table, item.values]).read(root) : root };
   }
@@ -142,8 +120,7 @@ class Mapping {
       // Give the handler's other calls a turn.
       await require("../node/timers.js").promises.setImmediate();
       try {
-        const result = await this.#call(value, index);
-        return { result: isExact ? result : parse(JSON.stringify(plainResult(result, notifyConversion))) };
+        return { result: await this.#call(value, index) };
       } catch (error) {
         return { failure: require("../calls/failures.js").itemFailure(error, value) };
       }
@@ -155,19 +132,21 @@ class Mapping {
 const arrayOf = (iterable) => (Array.isArray(iterable) || ArrayBuffer.isView(iterable) ? iterable : undefined);
 
 /** @param {Function} work @param {unknown} iterable @returns {(item: unknown, index: number) => Promise<unknown>} */
-const caller = (work, iterable) => async (item, index) => (isExact ? work(item, index, arrayOf(iterable)) : work(item));
+const caller = (work, iterable) => async (item, index) => work(item, index, arrayOf(iterable));
 
-/** Numbers the items. Exact mode skips an array's holes, as its own `map` does. @param {Iterable<unknown>} iterable @returns {Generator<[number, unknown]>} */
+/** Numbers the items, and skips an array's holes as its own `map` does. @param {Iterable<unknown>} iterable @returns {Generator<[number, unknown]>} */
 function* entriesOf(iterable) {
   let index = 0;
   for (const item of iterable) {
-    if (!isExact || !Array.isArray(iterable) || index in iterable) yield [index, item];
+    if (!Array.isArray(iterable) || index in iterable) yield [index, item];
     index++;
   }
 }
 
 /** @param {any} helpers Parts of bramble.js. @param {any} work @param {Iterable<unknown>} iterable @param {Options} options */
 async function map(helpers, work, iterable, options = {}) {
+  const { map_mode: mode } = Object.fromEntries(host.environment);
+  if (mode && mode !== "exact") throw new Mistake("map-mode", { value: mode });
   for (const [name, value] of Object.entries(options)) {
     const isCount = ["chunkSize", "nodes"].includes(name) && Number.isInteger(value) && Number(value) > 0;
     const isFlag = ["ordered", "returnErrors"].includes(name) && typeof value === "boolean";

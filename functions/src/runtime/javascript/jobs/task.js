@@ -8,7 +8,7 @@ const { extract, placesOf } = require("./code.js");
 const { builtInPaths, isChanged, patches, processState } = require("./environment.js");
 const { ITEM, TASK, Writer, describe, isOwnFunction, propertiesOf, propertyOf } = require("./graph.js");
 const { IMPLICIT } = require("./scopes.js");
-const { isExact, kindOf, reject } = require("./values.js");
+const { kindOf, reject } = require("./values.js");
 
 /** @typedef {import("./graph.js").Node} Node */
 /** @typedef {import("./graph.js").Reference} Reference */
@@ -34,10 +34,7 @@ function lookUp(file, name) {
 
 class Task {
   table = new Writer(TASK, (value) => this.#describe(value));
-  /**
-   * Whether the task contains something that version 0.7 ignored or approximated, often harmlessly. Such a program must keep
-   * working, so the caller runs the items that workers refuse.
-   */
+  /** Whether the caller runs the items that workers refuse. It does if the program has no simple way to avoid the refusal. */
   mayRunInCaller = false;
   /** The number of arguments that the function can see. */
   arity;
@@ -154,7 +151,7 @@ class Task {
     for (const key of this.#globals) if (text.split(/[^\p{ID_Continue}$]+/u).includes(key) && this.#globals.delete(key)) this.#patch(globalThis, [key]);
     if (definition.kind === "class") this.#addMethods(value, places.map((place) => place.definition));
     const parent = definition.heritage && this.table.refer(Object.getPrototypeOf(value));
-    return { $: "function", file, line, text, locals: [...locals.keys()], parent, isStrict: isExact && definition.scope.isStrict };
+    return { $: "function", file, line, text, locals: [...locals.keys()], parent, isStrict: definition.scope.isStrict };
   }
 
   /** @param {string} file @param {string} name */

@@ -5,7 +5,7 @@ const host = require("../node/host.js");
 const { moduleApi, sources } = /** @type {any} */ (require("../node/loader.js"));
 const { builtIn } = /** @type {any} */ (require("../node/registry.js"));
 const { ITEM, RESULT, TYPES, Reader, Writer, describe } = require("./graph.js");
-const { isExact, plainResult, reject } = require("./values.js");
+const { reject } = require("./values.js");
 
 /** @typedef {import("./graph.js").Node} Node */
 
@@ -60,13 +60,12 @@ class Program extends Reader {
     for (const [owner, properties] of task.patches) this.define(this.read(owner), properties);
   }
 
-  /** Returns an item's packed result. @param {[number, string]} item @param {(kind: string) => void} onConversion */
-  async run([index, text], onConversion) {
+  /** Returns an item's packed result. @param {[number, string]} item */
+  async run([index, text]) {
     const [root, nodes] = JSON.parse(text);
     const table = nodes ? new Reader(nodes, [this]) : new Writer(ITEM, (value, refer) => describe(value, refer, ITEM));
     const item = table instanceof Reader ? table.read(root) : root;
     const work = this.read(this.#task.main);
-    if (!isExact) return plainResult(await work(item), onConversion, this.references);
     // Number the parts of a plain item as the caller did, so that the result can refer to them.
     if (table instanceof Writer) table.add(item);
     const result = await work(item, index, this.read(this.#task.array));

@@ -63,16 +63,13 @@ struct ReplicaPair {
 }
 
 impl ReplicaPair {
-    fn start(mode: &str) -> Self {
-        let variables = [("map_mode", mode), ("exec_timeout", "5m")];
-        let worker = Arc::new(start(&variables, &[("handler.js", "")]));
+    fn start() -> Self {
+        let timeout = ("exec_timeout", "5m");
+        let worker = Arc::new(start(&[timeout], &[("handler.js", "")]));
         let weak = Arc::downgrade(&worker);
         let address =
             coordinator(move |job, version, chunk| send_chunk(&weak.upgrade().unwrap(), job, version, chunk));
-        let caller = start(
-            &[variables[0], variables[1], ("kv_url", &address)],
-            &[("handler.js", "")],
-        );
+        let caller = start(&[timeout, ("kv_url", &address)], &[("handler.js", "")]);
         caller.running.get("");
         Self {
             caller,
@@ -93,14 +90,14 @@ impl ReplicaPair {
     }
 }
 
-fn check_cases(mode: &str) {
-    let mut pair = ReplicaPair::start(mode);
+#[test]
+fn map_matches_array_map_or_fails() {
+    let mut pair = ReplicaPair::start();
     let mut failures = Vec::new();
     for section in include_str!("map.txt").split("\n## ").skip(1) {
-        let (heading, cases) = section.split_once('\n').unwrap();
-        let (modes, expected) = heading.split_once(": ").unwrap();
+        let (expected, cases) = section.split_once('\n').unwrap();
         let pattern = regex_lite::Regex::new(&format!("(?s){expected}")).unwrap();
-        for case in cases.lines().filter(|_| modes.contains(mode)) {
+        for case in cases.lines() {
             let output = pair.run(&format!("{CHECK}\n{}", case.replace('⏎', "\n")));
             if !pattern.is_match(output.trim_end()) {
                 failures.push(format!("{case}\nexpected {expected}, found {output}"));
@@ -111,45 +108,33 @@ fn check_cases(mode: &str) {
 }
 
 #[test]
-fn exact_map_mode_matches_array_map_or_fails() {
-    check_cases("exact");
-}
-
-#[test]
-fn map_in_plain_mode_warns_when_it_converts_values() {
-    check_cases("plain");
-}
-
-#[test]
 fn random_jobs_give_the_same_results_as_array_map() {
     assert_eq!(
-        ReplicaPair::start("exact").run(include_str!("random_maps.js")),
+        ReplicaPair::start().run(include_str!("random_maps.js")),
         "40 jobs agree\n"
     );
 }
 
 #[test]
-fn worker_accepts_the_task_format_of_version_0_7() {
-    let main = json!({"$function": {"file": "handler.js", "line": 1, "text": "(x) => x * k", "hidden": []}});
-    let task = json!({"main": main.to_string(), "files": {"handler.js": {"k": "3"}}});
-    let chunk = json!({"task": task.to_string(), "items": [1, 2]});
-    assert_eq!(
-        send_chunk(&UserFunction::javascript(""), "1", "1", &chunk.to_string()),
-        (200, r#"{"results":[3,6],"errors":{}}"#.to_owned())
-    );
-}
-
-#[test]
-fn caller_computes_items_that_a_version_0_7_worker_skips() {
+fn caller_runs_the_items_of_a_chunk_that_is_not_exact() {
     let worker = Arc::new(UserFunction::javascript(""));
     let weak = Arc::downgrade(&worker);
     let address = coordinator(move |job, version, chunk| {
-        let chunk: Value = serde_json::from_str(chunk).unwrap();
-        let legacy_chunk = json!({"task": chunk["task"], "items": chunk["items"]});
-        send_chunk(&weak.upgrade().unwrap(), job, version, &legacy_chunk.to_string())
+        let chunk = chunk.replace(r#""isExact":true"#, r#""isExact":false"#);
+        send_chunk(&weak.upgrade().unwrap(), job, version, &chunk)
     });
     let program = format!("{CHECK} check((x) => x * 2)");
     let caller = start(&[("kv_url", &address)], &[("handler.js", &program)]);
     assert_eq!(caller.running.get("").text(), "true\n");
     assert!(caller.log().contains("has not been updated"));
+}
+
+#[test]
+fn map_mode_can_only_be_exact() {
+    let program = "console.log(await require('bramble').map((x) => x, []))";
+    for (mode, expected) in [("exact", "[]"), ("", "[]"), ("plain", "Remove the variable")] {
+        let function = start(&[("map_mode", mode)], &[("handler.js", program)]);
+        let text = function.running.get("").text();
+        assert!(text.contains(expected), "{mode}: {text}");
+    }
 }

@@ -80,10 +80,20 @@ fn map_sees_the_arguments_and_files_of_its_caller() {
         let mut command = functions();
         command
             .env("BRAMBLE_CONSOLE_ARGS", r#"["10","--fast"]"#)
-            .env("map_mode", "exact")
             .env("FILES", files.path())
             .env("kv_url", coordinator(code.clone(), &files));
         let output = Console::with_files(command, &[("handler.py", &code), OPTIONS]).expect_exit(0);
         assert!(output.contains(notice), "{title}: {output}");
     }
+}
+
+#[test]
+fn worker_declines_a_chunk_that_is_not_exact() {
+    let mut worker = Runtime::new("import sys\ndef handle(req): return '%d.%d' % sys.version_info[:2]");
+    let version = worker.post("").body;
+    let chunk = format!(r#"{{"task":"{version} gAMu","exact":false,"token":"t"}}"#);
+    assert_eq!(
+        worker.request("/", &["x-bramble-task: 1"], &chunk).body,
+        r#"{"declined":"the program's own Pi has not been updated yet","receipt":"t"}"#
+    );
 }

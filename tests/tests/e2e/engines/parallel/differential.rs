@@ -11,16 +11,11 @@ pmap = bramble.map if input() == 'bramble' else lambda f, *items, **options: lis
 
 const PRINT_NOTICES: &str = "from _bramble import jobs\nprint('notices:', *jobs.logged)";
 
-fn exact_editor() -> Editor {
-    Editor::with_variables("python", "handler.py", &json!({"map_mode": "exact"}))
-}
-
-/// Runs each program in `programs.txt` whose mode starts with `mode`, once with `bramble.map` and once with the
-/// built-in `map`, and compares the output.
-fn compare(editor: &Editor, mode: &str) {
+/// Runs each program in `programs.txt` once with `bramble.map` and once with the built-in `map`, and compares the output.
+fn programs_give_the_same_results_as_built_in_map(editor: &Editor) {
     let programs = include_str!("programs.txt").split("\n== ").skip(1);
     let mut failures = Vec::new();
-    for program in programs.filter(|program| program.starts_with(mode)) {
+    for program in programs {
         let mut sections = program.split("\n-- ").map(|text| text.split_once('\n').unwrap());
         let (title, code) = sections.next().unwrap();
         let code = format!("{PRELUDE}\n{code}\n{PRINT_NOTICES}");
@@ -39,14 +34,10 @@ fn compare(editor: &Editor, mode: &str) {
 }
 
 #[test]
-fn exact_mode_matches_built_in_map() {
-    let editor = exact_editor();
+fn map_matches_built_in_map() {
+    let editor = Editor::new("python", "handler.py");
     random_jobs_give_the_same_results_as_built_in_map(&editor);
-    exact_mode_gives_the_same_results_as_built_in_map(&editor);
-}
-
-fn exact_mode_gives_the_same_results_as_built_in_map(editor: &Editor) {
-    compare(editor, "");
+    programs_give_the_same_results_as_built_in_map(&editor);
 }
 
 fn random_jobs_give_the_same_results_as_built_in_map(editor: &Editor) {
@@ -54,14 +45,5 @@ fn random_jobs_give_the_same_results_as_built_in_map(editor: &Editor) {
     for seed in ["1", "2", "3"] {
         let output = editor.run_files(&files, seed, 120).unwrap();
         assert_eq!(output, "compared 900\n", "seed {seed}");
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn default_mode_matches_built_in_map_for_plain_values() {
-        compare(&Editor::new("python", "handler.py"), "any");
     }
 }

@@ -5,7 +5,6 @@ The caller packs a function and its settings into a *program*, and starts a job 
     {"program": "…", "items": […], "token": "…", …}  →  {"receipt": TOKEN, "results": […], "errors": {"POSITION": {…}}, …}
 
 A worker that cannot reproduce the caller's state responds with `{"receipt": TOKEN, "declined": REASON}`, and the caller runs the chunk.
-Version 0.7 sends `{"task": "…", "calls": [[arguments, keywords], …]}` instead, and its responses have no receipt.
 
 Every worker of every job imports these modules. They use `_json` and `_pickle` directly, because `json` and `pickle` import `re`.
 """

@@ -62,7 +62,7 @@ def map_all(
             for index, result, has_failed in () if errors and chunk.first > min(errors) else chunk.outcomes(line, is_live=True):
                 (errors if has_failed and not return_exceptions else results)[index] = result
             # The built-in `map` raises the error of the earliest item, which may still be running.
-            if errors and not (program.is_exact and ordered and running and next(iter(running.values())).first < min(errors)):
+            if errors and not (ordered and running and next(iter(running.values())).first < min(errors)):
                 break
     finally:
         lines.close()

@@ -6,7 +6,6 @@ import os
 
 from _bramble import Mistake, in_check, jobs
 from _bramble.jobs import explained, notice, settings, task, values
-from _bramble.jobs.fingerprint import DEFINITIONS
 from _bramble.jobs.packer import Packer, TooLarge
 from _bramble.jobs.shared import Shared
 
@@ -18,8 +17,6 @@ if TYPE_CHECKING:
     from _bramble.jobs.modules import Fingerprints
 
 MAX_KIB = 512
-# A worker that runs version 0.7 reads only these fields, and responds with no results.
-OLD_FIELDS = {"task": f"{task.VERSION} {task.to_text(_pickle.dumps(None, 3))}", "calls": ()}
 
 
 def is_nested() -> bool:
@@ -35,7 +32,7 @@ class Program:
             raise explained(TypeError, Mistake("map-not-a-function"))
         if (mode := os.environ.get("map_mode", "")) not in ("", "exact"):  # noqa: SIM112
             raise explained(ValueError, Mistake("map-mode", value=mode))
-        self.function, self.is_exact = function, mode == "exact"
+        self.function = function
         self.fingerprints = None if is_nested() else fingerprints
         packer = Packer(self.fingerprints, MAX_KIB << 10)
         try:
@@ -54,8 +51,7 @@ class Program:
             if previous.function == function and previous.variables == self.variables:
                 self.shared = previous.shared
                 return
-        objects = {number: value for number, value in packer.objects().items() if self.is_exact or issubclass(type(value), DEFINITIONS)}
-        self.shared.add("", objects, tracks_data=self.is_exact)
+        self.shared.add("", packer.objects(), tracks_data=True)
 
     @functools.cached_property
     def copy(self) -> "tuple[object, Shared]":
@@ -67,7 +63,7 @@ class Program:
         except Exception:
             return self.function, self.shared
         shared = Shared()
-        shared.add("", {number: value for number, value in objects.items() if f".{number}" in self.shared.objects}, self.is_exact)
+        shared.add("", {number: value for number, value in objects.items() if f".{number}" in self.shared.objects}, tracks_data=True)
         return function, shared
 
 
@@ -84,27 +80,21 @@ class Chunk:
         """Copies a call's arguments at once, because an iterator may reuse them."""
         item: object = arguments, keywords or ()
         if keywords or not all(map(values.is_json_scalar, arguments)):
-            if self.program.is_exact:
-                item, objects = values.pickled(item, self.shared, self.program.fingerprints)
-                self.shared.add(len(self.items), objects, tracks_data=False)
-            else:
-                converted: set[str] = set()
-                item = values.plain([list(arguments), keywords], converted)
-                for kind in converted:
-                    notice("map-converted", kind=kind)
+            item, objects = values.pickled(item, self.shared, self.program.fingerprints)
+            self.shared.add(len(self.items), objects, tracks_data=False)
         self.items.append(item)
 
     def body(self) -> bytes:
-        program = {"program": self.program.text, "settings": self.program.settings, "exact": self.program.is_exact}
-        return values.encode({**OLD_FIELDS, **program, "items": self.items, "stops": self.stops, "token": self.token})
+        program = {"task": task.VERSION, "exact": True, "program": self.program.text, "settings": self.program.settings}
+        return values.encode({**program, "items": self.items, "stops": self.stops, "token": self.token})
 
     def run_here(self, is_live: bool) -> "Any":
         from _bramble.jobs import worker
 
         program = self.program
-        function, objects = (program.function, program.shared) if is_live and program.is_exact else program.copy
+        function, objects = (program.function, program.shared) if is_live else program.copy
         shared, calls = worker.read_items(values.parse(self.body()), objects, restores_modules=False)
-        return values.parse(values.encode(worker.run(function, shared, calls, program.is_exact, self.stops)))
+        return values.parse(values.encode(worker.run(function, shared, calls, self.stops)))
 
     def response(self, line: "Any", is_live: bool) -> "Any":
         if "status" not in line:
@@ -114,8 +104,8 @@ class Chunk:
             failure = {"reason": str(result).strip(), "status": max(line["status"], 500)}
             return {"results": [None] * len(self.items), "errors": dict.fromkeys(map(str, range(len(self.items))), failure)}
         # A replica that does not recognise chunks passes them to the handler, whose response must never be unpickled.
-        if not isinstance(result, dict) or result.get("receipt") != self.token or result.get("declined") == settings.OLD_WORKER:
-            notice("map-old-worker")
+        if not isinstance(result, dict) or result.get("receipt") != self.token:
+            notice("map-declined", reason="a worker did not recognise the items")
         elif "declined" in result:
             notice("map-declined", reason=result["declined"])
         else:
@@ -128,13 +118,11 @@ class Chunk:
         `is_live` means that the caller has been waiting since the snapshot, so the original function can be used in this process.
         """
         response = self.response(line, is_live)
-        for kind in response.get("converted", ()):
-            notice("map-converted", kind=kind)
         for position, result in enumerate(response["results"]):
             index = self.first + position
             if failure := response["errors"].get(str(position)):
                 from _bramble.jobs.errors import rebuild
 
-                yield index, rebuild(failure, index, self.shared, self.program.is_exact), True
+                yield index, rebuild(failure, index, self.shared), True
             else:
-                yield index, values.unpickled(result, self.shared)[0] if self.program.is_exact else result, False
+                yield index, values.unpickled(result, self.shared)[0], False

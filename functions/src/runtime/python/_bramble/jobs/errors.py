@@ -91,24 +91,23 @@ def error_class(kind: type, keeps_text: bool) -> "Any":
     return type(kind.__name__, (bramble.Error,) if issubclass(bramble.Error, kind) else (kind, bramble.Error), members)
 
 
-def rebuild(failure: "dict[str, Any]", index: int, shared: "Shared", is_exact: bool) -> Exception:
-    """Returns the exception to raise. In exact mode, its own text and attributes take precedence over those of `bramble.Error`."""
+def rebuild(failure: "dict[str, Any]", index: int, shared: "Shared") -> Exception:
+    """Returns the exception to raise. Its own text and attributes take precedence over those of `bramble.Error`."""
     place, details = failure.get("place"), {"index": index, "item": failure.get("item"), "reason": failure["reason"]}
     message = TEXTS["map-item-failed-at"].format(file=place[0], line=place[1], **details) if place else ""
     message = message or TEXTS["map-item-failed"].format_map(details)
     added = {"message": message, "index": index, "status": failure.get("status", 500), "function": None}
     try:
         kind, arguments, attributes = values.unpickled(failure["exception"], shared)[0]
-        error = task.new_exception(error_class(kind, is_exact), arguments)
+        error = task.new_exception(error_class(kind, keeps_text=True), arguments)
         task.fill(error, attributes)
     except Exception:
         kind = next((getattr(builtins, name) for name in failure.get("kinds", ()) if not name.startswith(SPECIAL)), bramble.Error)
-        error, is_exact = task.new_exception(error_class(kind, False), ()), False
-    if is_exact:
+        error = task.new_exception(error_class(kind, keeps_text=False), ())
+        error.args = (message,)
+    else:
         added = {name: value for name, value in added.items() if not hasattr(error, name)}
         added["__notes__"] = [*getattr(error, "__notes__", ()), message]
-    else:
-        error.args = (message,)
     vars(error).update(added, _explanation=(place, summary(failure, index)))
     return error
 

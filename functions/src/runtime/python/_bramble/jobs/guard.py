@@ -191,7 +191,7 @@ def reason_to_decline() -> str:
         return ""
     if has_opaque_module(len(sys.modules)):
         record(use_all, folder)
-    if not caller.get("is_complete") and (listed or uses_databases or used.keys() - caller["entries"].keys()):
+    if not caller["is_complete"] and (listed or uses_databases or used.keys() - caller["entries"].keys()):
         return "not all of the program's files could be compared"
     name = max(differences(), default=None)
     return f"the program has changed the file `{name}`" if name else objection

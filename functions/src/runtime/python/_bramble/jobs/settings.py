@@ -13,8 +13,6 @@ if TYPE_CHECKING:
 
 # These variables describe the worker's own process or call.
 NOT_SENT = (b"BRAMBLE_", b"MPLCONFIGDIR", b"Http_X_Bramble_", b"Http_Trace")
-# How a worker that runs version 0.8 declines the settings that it would ignore.
-OLD_WORKER = "KeyError: 'files'"
 USUAL_RECURSION = 1000
 DECIMAL_FIELDS = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
 # The previous values of the variables that this worker has changed.
@@ -61,10 +59,7 @@ def capture_files(settings: "dict[str, Any]") -> None:
     """Adds the current state of the caller's files to the settings."""
     from _bramble.jobs.files import snapshot
 
-    settings.update(snapshot=snapshot(), files=None)
-    # Version 0.8 would ignore the snapshot and the arguments. Without `files`, it declines the chunk instead.
-    if settings["snapshot"] or settings["arguments"][1:]:
-        del settings["files"]
+    settings["snapshot"] = snapshot()
 
 
 def reason_to_decline() -> str:
@@ -74,12 +69,11 @@ def reason_to_decline() -> str:
 
 
 def apply(settings: "dict[str, Any]") -> None:
-    if settings.get("snapshot") or settings.get("files"):
+    if settings["snapshot"]:
         from _bramble.jobs.guard import expect
 
-        # Version 0.8 sends only the checksums of ordinary files.
-        expect(settings.get("snapshot") or {"entries": settings["files"]})
-    sys.argv[:] = settings.get("arguments", sys.argv)
+        expect(settings["snapshot"])
+    sys.argv[:] = settings["arguments"]
     for name, value in (replaced | settings["environment"]).items():
         replaced.setdefault(name, os.environ.get(name))
         if value is None:

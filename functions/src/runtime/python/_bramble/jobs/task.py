@@ -1,4 +1,4 @@
-"""Rebuilds what `packer` has packed. Pickles from version 0.7 also refer to this module and its functions by name."""
+"""Rebuilds what `packer` has packed. Pickles refer to this module and its functions by name."""
 
 import _pickle
 import binascii
@@ -27,11 +27,10 @@ def to_text(data: "bytes | bytearray") -> str:
     return binascii.b2a_base64(data, newline=False).decode()
 
 
-def without_version(task: str) -> str:
-    version, _, data = task.partition(" ")
-    if version != VERSION:
+def check_version(task: str) -> None:
+    """Raises an error unless the caller has the same Python, whose version is the first word of `task`."""
+    if (version := task.partition(" ")[0]) != VERSION:
         raise explained(RuntimeError, Mistake("map-other-python", caller=version, worker=VERSION))
-    return data
 
 
 def unpack(text: str, shared: "Shared | None" = None, restores_modules: bool = False) -> "tuple[Any, dict[int, Any]]":

@@ -1,7 +1,4 @@
-"""Converts items and results to JSON and back.
-
-With `map_mode=exact`, a value that JSON would change is pickled. Otherwise, it is converted or refused as in 0.7.
-"""
+"""Converts items and results to JSON and back. A value that JSON would change is pickled."""
 
 import _pickle
 import binascii
@@ -20,35 +17,6 @@ if TYPE_CHECKING:
 
 # The type annotations of this module are incomplete.
 _json: "Any" = __import__("_json")
-
-# Marks bytes, or a list with a huge integer in hexadecimal. It is the only key that version 0.7 reserves.
-BYTES = "$bytes"
-# Python refuses to write or read integers of this size in decimal.
-HUGE = 10**4300
-PLAIN = frozenset((type(None), bool, int, float, str, bytes, list, dict))
-
-
-def plain(value: object, converted: set[str]) -> object:
-    """Returns a copy that JSON can represent, and adds the names of the types that were lost to `converted`."""
-    if type(value) not in PLAIN:
-        converted.add(type(value).__name__)
-    if isinstance(value, int):
-        return value if abs(value) < HUGE else {BYTES: [hex(value)]}
-    if value is None or isinstance(value, str) or (isinstance(value, float) and value - value == 0):
-        return value
-    if isinstance(value, (list, tuple)):
-        return [plain(part, converted) for part in value]
-    if isinstance(value, (bytes, bytearray)):
-        return {BYTES: task.to_text(value)}
-    if isinstance(value, dict):
-        for key in value:
-            if not isinstance(key, str) or key == BYTES:
-                raise explained(TypeError, Mistake("map-key", key=repr(key)))
-        return {plain(key, converted): plain(part, converted) for key, part in value.items()}
-    if isinstance(value, float) or not hasattr(value, "tolist"):
-        converted.discard(type(value).__name__)
-        raise explained(TypeError, Mistake("map-value", kind=value if isinstance(value, float) else type(value).__name__))
-    return plain(value.tolist(), converted)
 
 
 def is_json_scalar(value: "Any") -> bool:
@@ -86,14 +54,14 @@ def pickled(value: object, shared: "Shared", fingerprints: "Fingerprints | None"
         raise not_copied(reason) from None
 
 
-def exact_result(value: "Any", shared: "Shared") -> object:
+def packed_result(value: "Any", shared: "Shared") -> object:
     if is_json_scalar(value):
         return value
     return [row.copy() for row in value] if is_grid(value, shared) else pickled(value, shared)[0]
 
 
 def unpickled(sent: "Any", shared: "Shared", restores_modules: bool = False) -> "tuple[Any, dict[int, Any]]":
-    """Reverses `pickled` and `exact_result`."""
+    """Reverses `pickled` and `packed_result`."""
     if type(sent) is not dict:
         return sent, {}
     if "constant" in sent:
@@ -108,18 +76,12 @@ def not_copied(reason: Exception) -> Exception:
     return explained(TypeError, Mistake("map-not-copied", reason=str(reason) or type(reason).__name__))
 
 
-def decoded(found: "dict[str, Any]") -> object:
-    if BYTES not in found:
-        return found
-    return int(found[BYTES][0], 16) if isinstance(found[BYTES], list) else binascii.a2b_base64(found[BYTES])
-
-
 def refuse(value: object) -> None:
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
 
 
 scan = _json.make_scanner(
-    SimpleNamespace(strict=True, object_hook=decoded, object_pairs_hook=None, parse_float=float, parse_int=int, parse_constant=float)
+    SimpleNamespace(strict=True, object_hook=None, object_pairs_hook=None, parse_float=float, parse_int=int, parse_constant=float)
 )
 
 

@@ -43,20 +43,20 @@ def respond(head: str, body: bytes) -> tuple[str, bytes]:
 
 
 def response_to(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":
-    old_program = task.without_version(chunk["task"])
-    if "program" not in chunk:
-        response = run(load_old(old_program, job), Shared(), chunk["calls"], is_exact=False, stops=False)
+    task.check_version(chunk["task"])
+    if not chunk["exact"]:
+        # The previous release can ask for plain JSON values.
+        response = {"declined": "the program's own Pi has not been updated yet"}
     else:
         response = with_large_stack(lambda: serve(chunk, job)) if "recursion" in chunk["settings"] else serve(chunk, job)
-        response["receipt"] = chunk["token"]
-    return response
+    return {**response, "receipt": chunk["token"]}
 
 
 def serve(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":
     try:
         # Importing the function's files may both read and change the settings.
         settings.apply(chunk["settings"])
-        function, program = load(chunk["program"], chunk["exact"], job)
+        function, program = load(chunk["program"], job)
         if isinstance(function, BaseException):
             raise function.with_traceback(None)
         shared, calls = read_items(chunk, program, restores_modules=True)
@@ -65,29 +65,23 @@ def serve(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":
         from _bramble.failure import original
 
         return {"declined": original(error)[:300]}
-    response = {} if settings.reason_to_decline() else run(function, shared, calls, chunk["exact"], chunk["stops"])
+    response = {} if settings.reason_to_decline() else run(function, shared, calls, chunk["stops"])
     return {"declined": reason} if (reason := settings.reason_to_decline()) else response
 
 
 @functools.lru_cache(1)
-def load(program: str, is_exact: bool, _job: str) -> "tuple[Any, Shared]":
+def load(program: str, _job: str) -> "tuple[Any, Shared]":
     """Returns the function and its objects. An error takes the function's place, so that it is cached too."""
     shared = Shared()
     try:
         function, objects = task.unpack(program, restores_modules=True)
     except (Exception, SystemExit) as error:
         return error, shared
-    shared.add("", objects, tracks_data=is_exact)
+    shared.add("", objects, tracks_data=True)
     # A file that sets a seed when it is imported would give every worker the same numbers.
     for name in sys.modules.keys() & {"random", "numpy.random"}:
         sys.modules[name].seed()
     return function, shared
-
-
-@functools.lru_cache(8)
-def load_old(program: str, _job: str) -> object:
-    """Returns the function of a caller that runs version 0.7."""
-    return task.unpack(program)[0]
 
 
 def read_items(chunk: "dict[str, Any]", program: Shared, restores_modules: bool) -> "tuple[Shared, list[Any]]":
@@ -101,15 +95,14 @@ def read_items(chunk: "dict[str, Any]", program: Shared, restores_modules: bool)
     return shared, calls
 
 
-def run(function: "Any", shared: Shared, calls: "list[Any]", is_exact: bool, stops: bool) -> "dict[str, Any]":
+def run(function: "Any", shared: Shared, calls: "list[Any]", stops: bool) -> "dict[str, Any]":
     """Makes the calls. With `stops`, the first error ends the chunk and is explained."""
     results: list[object] = []
     errors = {}
-    converted: set[str] = set()
     for position, (arguments, keywords) in enumerate(calls):
         try:
             result = function(*arguments, **keywords)
-            results.append(values.exact_result(result, shared) if is_exact else values.plain(result, converted))
+            results.append(values.packed_result(result, shared))
         except (Exception, SystemExit) as error:
             from _bramble.jobs.errors import describe
 
@@ -117,7 +110,7 @@ def run(function: "Any", shared: Shared, calls: "list[Any]", is_exact: bool, sto
             errors[position] = describe(error, function, arguments, shared, explains=stops)
             if stops:
                 break
-    return {"results": results, "errors": errors, "converted": sorted(converted)}
+    return {"results": results, "errors": errors}
 
 
 def with_large_stack(action: "Callable[[], dict[str, Any]]") -> "dict[str, Any]":
