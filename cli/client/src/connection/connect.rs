@@ -3,11 +3,14 @@
 //! A saved login is sent only to the gateway that it was saved for. Downloads carry no credentials.
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
-use api::{FunctionName, ids::DEFAULT_NAMESPACE};
+use api::{FunctionName, functions::openfaas::GatewayInfo, ids::DEFAULT_NAMESPACE, updates::Version};
 use bytes::Bytes;
 use clap::Args;
 use http::{HeaderMap, Method, Response, StatusCode, header};
@@ -22,7 +25,7 @@ use super::{
 use crate::{
     api_client::{ApiClient, ApiResponse, ClientError, RequestBody, Trust},
     failure::Failure,
-    output::{human, out::Out},
+    output::{human, out::Out, table},
     suggest,
 };
 
@@ -34,6 +37,9 @@ const MAX_REDIRECTS: usize = 5;
 
 /// How long a download may take.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The routes that work however old the bramble is, because its owner needs them to save and update it.
+const UPKEEP_PATHS: [&str; 3] = ["/api/v1/updates", "/api/v1/backup", "/api/v1/recover"];
 
 /// Whether the warning about stale data was already shown.
 static WARNED_STALE: AtomicBool = AtomicBool::new(false);
@@ -98,7 +104,10 @@ impl Target {
     pub(crate) fn connect_to(&self, url: &str, token: Option<&str>) -> Result<Api, Failure> {
         let client = ApiClient::with_token(url, token, self.trust())
             .map_err(|error| Failure::from_client_error(error, url, token.is_some()))?;
-        Ok(Api { client })
+        Ok(Api {
+            client,
+            is_age_checked: Arc::default(),
+        })
     }
 }
 
@@ -140,6 +149,7 @@ async fn default_gateway() -> &'static str {
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     client: ApiClient,
+    is_age_checked: Arc<AtomicBool>,
 }
 
 impl Api {
@@ -186,6 +196,37 @@ impl Api {
         }
     }
 
+    /// Refuses to send a change to a bramble that is too old, because it would ignore the settings that it does not
+    /// know, such as those that protect a function.
+    async fn check_age(&self, path: &str) -> Result<(), Failure> {
+        let is_upkeep = UPKEEP_PATHS.iter().any(|prefix| path.starts_with(prefix));
+        if is_upkeep || !self.client.has_credentials() || self.is_age_checked.load(Relaxed) {
+            return Ok(());
+        }
+        let response = match self.client.get_response("/system/info").await {
+            Ok(response) => response,
+            // A token may be limited to one task, and some requests need no login.
+            Err(ClientError::Refused {
+                status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN,
+                ..
+            }) => return Ok(()),
+            Err(error) => return Err(self.failure(error)),
+        };
+        if let Ok(info) = serde_json::from_slice::<GatewayInfo>(&response.body)
+            && info.provider.provider == "bramble"
+            && Version::parse_or_zero(&info.version.release).is_too_old()
+        {
+            return Err(Failure::failed(format!(
+                "{} runs Bramble {}, which is too old for this command. Save a backup and update it, as \
+                 \"Upgrading\" in the manual describes.",
+                self.base(),
+                table::plain(&info.version.release)
+            )));
+        }
+        self.is_age_checked.store(true, Relaxed);
+        Ok(())
+    }
+
     /// Sends JSON.
     pub(crate) async fn send_json(
         &self,
@@ -193,6 +234,7 @@ impl Api {
         path: &str,
         value: &impl Serialize,
     ) -> Result<ApiResponse, Failure> {
+        self.check_age(path).await?;
         let response = self.client.send_json(method, path, value).await;
         response.map_err(|error| self.failure(error))
     }
@@ -206,6 +248,7 @@ impl Api {
         value: &impl Serialize,
         extra: Duration,
     ) -> Result<Result<ApiResponse, String>, Failure> {
+        self.check_age(path).await?;
         match self
             .client
             .send_json_with_extra_time(method, path, value, extra)
@@ -228,6 +271,7 @@ impl Api {
         value: &impl Serialize,
         extra: Duration,
     ) -> Result<ApiResponse, Failure> {
+        self.check_age(path).await?;
         let response = self
             .client
             .send_json_with_extra_time(method, path, value, extra)
@@ -403,7 +447,60 @@ fn split(url: &str) -> Result<(&str, &str), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use api::release::OLDEST_PEER;
+    use serde_json::json;
+    use tokio::{
+        io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+        net::TcpListener,
+    };
+
     use super::*;
+
+    /// Connects to a server that responds to everything with the information of a bramble that runs `version`.
+    async fn bramble_with(version: &str) -> Api {
+        let version = json!({"commit_message": "", "sha": "", "release": version});
+        let provider = json!({"provider": "bramble", "orchestration": "docker", "version": version});
+        let info = json!({"provider": provider, "version": version, "arch": "arm64"}).to_string();
+        let length = info.len();
+        let response =
+            format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{info}");
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let (reader, mut writer) = stream.split();
+                let mut lines = BufReader::new(reader).lines();
+                while let Ok(Some(line)) = lines.next_line().await {
+                    if line.is_empty() {
+                        writer.write_all(response.as_bytes()).await.unwrap();
+                    }
+                }
+            }
+        });
+        Target::default().connect_to(&url, Some("YTpi")).unwrap()
+    }
+
+    #[tokio::test]
+    async fn bramble_that_is_too_old_can_only_be_read_saved_and_updated() {
+        let (api, path) = (bramble_with("0.0.1").await, "/system/functions");
+        let failures = [
+            api.send_json(Method::PUT, path, &()).await.err(),
+            api.send_json_with_extra_time(Method::PUT, path, &(), Duration::ZERO)
+                .await
+                .err(),
+            api.propose(Method::PUT, path, &(), Duration::ZERO).await.err(),
+        ];
+        for failure in failures {
+            assert!(failure.unwrap().message.contains("0.0.1, which is too old"));
+        }
+        api.get_response(path).await.unwrap();
+        for path in ["/api/v1/updates/address", "/api/v1/backup/settings"] {
+            api.send_json(Method::PUT, path, &()).await.unwrap();
+        }
+
+        let api = bramble_with(&OLDEST_PEER.to_string()).await;
+        api.send_json(Method::PUT, path, &()).await.unwrap();
+    }
 
     #[test]
     fn function_names_parse_with_or_without_a_namespace() {

@@ -12,7 +12,7 @@ use http::Method;
 
 use super::{
     deployment::{self, SpecFlags},
-    describe, protection,
+    describe,
     stack::{Selection, StackFunction, StringMap, source},
     wait,
 };
@@ -188,14 +188,6 @@ pub(crate) async fn send(
 ) -> Result<(), Failure> {
     let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
     out.line(format!("Deploying: {}.", connect::display_name(&name)))?;
-    if deployment
-        .annotations
-        .iter()
-        .flatten()
-        .any(|(key, _)| api::protection::ANNOTATIONS.contains(&key.as_str()))
-    {
-        protection::check_support(api, &name).await?;
-    }
     let may_exist = if flags.replace {
         !remove_for_replacement(api, &name, out).await?
     } else {
@@ -242,7 +234,7 @@ pub(crate) async fn send(
         let timeout = Duration::from_secs(u64::from(flags.timeout));
         wait::until_ready(api, &name, timeout, out).await?;
     }
-    // Some warnings need the image, which may have arrived by now. Releases before 0.9 send no notes at all.
+    // Some warnings need the image, which may have arrived by now.
     for warning in warnings(api, &name).await {
         if !notes.contains(&warning) {
             print(&warning);
@@ -280,7 +272,7 @@ async fn remove_for_replacement(api: &Api, name: &FunctionName, out: &Out) -> Re
         ));
         return Ok(false);
     }
-    // A leader before version 0.11 would discard some of the rules.
+    // The leader may still run the previous release, which would discard some of the rules.
     if api::protection::RULES
         .iter()
         .any(|key| function.status.annotations.contains_key(*key))

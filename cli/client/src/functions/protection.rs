@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::describe;
 use crate::{
     connection::connect::{self, Api, Named},
-    failure::{Exit, Failure},
+    failure::Failure,
     output::out::Out,
 };
 
@@ -88,33 +88,7 @@ pub(crate) async fn unprotect(args: UnprotectArgs, out: &Out) -> Result<(), Fail
     ))
 }
 
-/// Fails if the bramble is too old to protect functions. Such a bramble would store the protection annotations but
-/// ignore them.
-pub(super) async fn check_support(api: &Api, name: &FunctionName) -> Result<(), Failure> {
-    if let Err(failure) = api
-        .send_json(
-            Method::POST,
-            CALL_KEYS_PATH,
-            &NewCallKey {
-                function: name.clone(),
-            },
-        )
-        .await
-    {
-        return Err(if failure.exit == Exit::NotFound {
-            Failure::failed(format!(
-                "{} cannot protect functions; update it to version 0.8 or later",
-                api.base()
-            ))
-        } else {
-            failure
-        });
-    }
-    Ok(())
-}
-
 async fn annotate(api: &Api, name: &FunctionName, annotations: Value) -> Result<(), Failure> {
-    check_support(api, name).await?;
     match api
         .send_json(
             Method::PATCH,
