@@ -285,7 +285,7 @@ pub(crate) async fn download(
             warnings.push(failure.message);
             BackupResult::default()
         }),
-        // Releases before 0.10 end an incomplete download with an error.
+        // A bramble that is too old for other commands sends no result, and ends an incomplete download with an error.
         None => BackupResult::default(),
     };
     warnings.extend(result.warnings.iter().map(|warning| warning.text.to_string()));

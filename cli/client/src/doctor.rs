@@ -314,12 +314,6 @@ async fn test_node(
     let body = match timeout(TEST_TIMEOUT, request).await {
         Ok(Ok((_, Ok(body)))) => body,
         Ok(Ok((401 | 403, Err(failure)))) => return Err(failure),
-        Ok(Ok((404 | 405, Err(_)))) => {
-            return Err(Failure::failed(
-                "the bramble's leader has no self-test; update the bramble to 0.7 or later, or run `bramble doctor \
-                 --local` on a Pi that has been updated",
-            ));
-        }
         Ok(Ok((_, Err(failure)))) => return Ok(Err(failure.message)),
         Ok(Err(_)) | Err(_) => return Ok(Err("the bramble stopped responding".to_owned())),
     };

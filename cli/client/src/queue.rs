@@ -120,13 +120,8 @@ impl SelectArgs {
 }
 
 /// Returns the API path that selects the queued calls matching these filters.
-fn filtered_path(function: Option<&str>, namespace: Option<&str>, failed: bool, all: bool) -> String {
-    let filters = [
-        ("function", function),
-        ("namespace", namespace),
-        ("state", failed.then_some("failed")),
-        ("all", all.then_some("true")),
-    ];
+fn filtered_path(function: Option<&str>, failed: bool) -> String {
+    let filters = [("function", function), ("state", failed.then_some("failed"))];
     let set = filters
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)));
@@ -160,21 +155,9 @@ fn check_all_found(selection: &CallSelection, changed: usize, cause: &str) -> Re
 async fn retry(args: SelectArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let selection = args.selection();
-    // Try the route that retries a single dead letter first, because Bramble 0.6 has no other retry route.
-    let is_done = match args.numbers[..] {
-        [number] => api
-            .send_json(Method::POST, &format!("{PATH}/{number}/retry"), &())
-            .await
-            .is_ok(),
-        _ => false,
-    };
-    let RetriedCalls { retried } = if is_done {
-        RetriedCalls { retried: 1 }
-    } else {
-        let path = format!("{PATH}/retry");
-        let response = api.send_json(Method::POST, &path, &selection).await?;
-        response.json(&path).map_err(|error| api.failure(error))?
-    };
+    let path = format!("{PATH}/retry");
+    let response = api.send_json(Method::POST, &path, &selection).await?;
+    let RetriedCalls { retried } = response.json(&path).map_err(|error| api.failure(error))?;
     match args.numbers[..] {
         [number] if retried == 1 => out.line(format!("Call {number} will be retried."))?,
         _ => out.line(format!("{} will be retried.", calls(retried)))?,
@@ -190,27 +173,15 @@ async fn delete(args: SelectArgs, out: &Out) -> Result<(), Failure> {
         return out.line(format!("Deleted: call {number}."));
     }
     let selection = args.selection();
-    // Bramble 0.6 can delete calls by filter, but does not accept a list of call numbers.
-    let (method, path) = match selection.numbers {
-        Some(_) => (Method::POST, format!("{PATH}/delete")),
-        None => (
-            Method::DELETE,
-            filtered_path(
-                args.function.as_deref(),
-                args.namespace.as_deref(),
-                args.failed,
-                args.all,
-            ),
-        ),
-    };
-    let response = api.send_json(method, &path, &selection).await?;
+    let path = format!("{PATH}/delete");
+    let response = api.send_json(Method::POST, &path, &selection).await?;
     let DeletedCalls { deleted } = response.json(&path).map_err(|error| api.failure(error))?;
     out.line(format!("Deleted: {}.", calls(deleted)))?;
     check_all_found(&selection, deleted, "left the queue")
 }
 
 async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
-    let path = filtered_path(args.function.as_deref(), None, args.failed, false);
+    let path = filtered_path(args.function.as_deref(), args.failed);
     let Some(calls) = args.listing.get::<Vec<QueuedCall>>(&path, out).await? else {
         return Ok(());
     };

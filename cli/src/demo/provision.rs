@@ -24,9 +24,9 @@ use node::VirtualBoard;
 struct Addresses {
     http: SocketAddr,
     node_port: SocketAddr,
-    /// Missing from demo folders created by earlier versions.
+    /// Assigned at the next start if the file lacks it.
     metrics: Option<SocketAddr>,
-    /// Missing from demo folders created by earlier versions.
+    /// Assigned at the next start if the file lacks it.
     https: Option<SocketAddr>,
 }
 

@@ -216,8 +216,6 @@ fn start(pi: &VirtualPi, config: &SupervisorConfig) -> Result<Child> {
         command.args(["--metrics", &address.to_string()]);
     }
     if let Some(address) = pi.https {
-        // Pass the port in an environment variable, because earlier versions of this program would reject
-        // `--https-port`.
         command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
     command.envs(ALLOCATOR_ENV);

@@ -139,8 +139,8 @@ impl ApiResponse {
         self.headers.get(STALE)?.to_str().ok()?.parse().ok()
     }
 
-    /// Returns the error message: the response text, or the message in its JSON. HTML pages, which older
-    /// nodes and reverse proxies may send, are not shown.
+    /// Returns the error message: the response text, or the message in its JSON. HTML pages, which
+    /// reverse proxies may send, are not shown.
     pub(crate) fn error_text(&self) -> String {
         let content_type = self.headers.get(header::CONTENT_TYPE);
         if content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html")) {

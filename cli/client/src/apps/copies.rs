@@ -7,7 +7,7 @@ use http::Method;
 use super::{Named, app_name, manage::encoded, questions::Consent, show, up, update};
 use crate::{
     connection::connect::{Api, Listing},
-    failure::{Exit, Failure},
+    failure::Failure,
     output::{
         out::Out,
         table::{self, Table},
@@ -49,16 +49,6 @@ fn route(id: &str) -> String {
     format!("/api/v1/app-volumes/{}", encoded(id))
 }
 
-fn reason(copy: &KeptVolumes) -> &str {
-    match &copy.reason {
-        Some(reason) => &reason.text,
-        // Bramble 0.8 sends no reason.
-        None if copy.for_rollback => "Before an update",
-        None if copy.reusable => "The app was removed",
-        None => "",
-    }
-}
-
 fn tabulate<'a>(copies: impl IntoIterator<Item = &'a KeptVolumes>) -> Table {
     let rows = copies.into_iter().map(|copy| {
         let date = copy
@@ -71,7 +61,10 @@ fn tabulate<'a>(copies: impl IntoIterator<Item = &'a KeptVolumes>) -> Table {
             date.unwrap_or_default().replace('T', " "),
             copy.node.clone(),
             show::size(copy.bytes),
-            reason(copy).to_owned(),
+            copy.reason
+                .as_ref()
+                .map(|reason| reason.text.to_string())
+                .unwrap_or_default(),
             Vec::from_iter(copy.images.values().map(String::as_str)).join(", "),
         ]
     });
@@ -188,15 +181,8 @@ pub(super) async fn use_copy(
 
 /// Asks the bramble to switch a copy's app to that copy.
 pub(super) async fn start_using(api: &Api, copy: &KeptVolumes) -> Result<(), Failure> {
-    match api
-        .send_json(Method::POST, &(route(&copy.id) + "/use"), &())
-        .await
-    {
-        Err(failure) if failure.exit == Exit::NotFound && copy.reason.is_none() => Err(Failure::failed(
-            "using an earlier copy needs Bramble 0.9; update the bramble, or use `bramble app rollback`",
-        )),
-        result => result.map(drop),
-    }
+    let path = route(&copy.id) + "/use";
+    api.send_json(Method::POST, &path, &()).await.map(drop)
 }
 
 /// Waits until an existing app runs on `copy`, and shows how to undo that.

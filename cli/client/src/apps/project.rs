@@ -336,7 +336,7 @@ pub(super) fn leads_outside(folder: &Path, path: &str) -> bool {
 }
 
 /// Derives an app's name from its folder.
-pub(super) fn name_of(folder: &Path) -> String {
+fn name_of(folder: &Path) -> String {
     let folder = fs::canonicalize(folder).unwrap_or_default();
     let name = folder
         .file_name()

@@ -76,14 +76,6 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     if let Some(copy) = copy {
         args.source.name = Some(copy.app.clone());
         loaded = args.source.load(out)?;
-    } else if args.source.name.is_none()
-        && let Some(name) = previous::earlier_name(&api, &apps, &loaded).await?
-    {
-        out.note(format!(
-            "This project is already deployed as {name}, so it keeps that name and its volumes."
-        ));
-        args.source.name = Some(name);
-        loaded = args.source.load(out)?;
     }
     let name = super::app_name(&loaded.name)
         .map_err(|hint| Failure::usage(format!("{hint}; choose one with --name")))?;
@@ -95,7 +87,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
             .await?;
     }
     let mut request = PutApp {
-        project: previous::marked(loaded.project),
+        project: loaded.project,
         namespaces: (!args.allow.is_empty()).then(|| args.allow.into_iter().collect()),
         place: args.place.into(),
         create_only: false,
@@ -150,7 +142,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     wait(&api, &name, out).await
 }
 
-/// Fails if the bramble is so old that it would deploy `project` without its override files.
+/// Fails if the leader runs the previous release, which would deploy `project` without its override files.
 async fn check_overrides_are_known(api: &Api, project: &Project) -> Result<(), Failure> {
     const PATH: &str = "/api/v1/app-check";
     let Some(file) = project.overrides.first() else {
@@ -160,7 +152,7 @@ async fn check_overrides_are_known(api: &Api, project: &Project) -> Result<(), F
     let check: AppCheck = response.json(PATH).map_err(|error| api.failure(error))?;
     if check.merged.is_empty() {
         return Err(Failure::failed(format!(
-            "this bramble cannot merge {}; update it to version 0.11 or later",
+            "this bramble cannot merge {}; update it first",
             file.name
         )));
     }

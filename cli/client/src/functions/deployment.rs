@@ -120,7 +120,7 @@ pub(crate) fn build(
     };
     let misplaced = function.stray_rule.clone();
     let deployment = function.deployment(name);
-    // The bramble checks the settings too, but only after a build or a removal, and not before version 0.9.
+    // The bramble checks the settings too, but only after a build or a removal.
     let [annotations, labels, env] = [&deployment.annotations, &deployment.labels, &deployment.env_vars]
         .map(|map| map.clone().unwrap_or_default());
     match misplaced.or_else(|| StrayRule::in_settings(&annotations, &labels, &env).pop()) {

@@ -17,7 +17,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::describe;
 use crate::{
     connection::connect::{Api, Named, display_name},
-    failure::{Exit, Failure},
+    failure::Failure,
     output::{human, out::Out, table::plain},
     prompt::confirm,
 };
@@ -113,23 +113,17 @@ fn path(name: &FunctionName) -> String {
     format!("{}/earlier-files", describe::path(name))
 }
 
-/// Fetches a function's earlier files. A bramble before version 0.9 responds as if the function did not exist.
+/// Fetches a function's earlier files.
 pub(super) async fn fetch(api: &Api, name: &FunctionName) -> Result<EarlierFiles, Failure> {
     api.get(&path(name)).await
 }
 
 async fn connect(function: &Named) -> Result<(Api, FunctionName, EarlierFiles), Failure> {
     let (name, api) = (function.parse()?, function.target.connect(None).await?);
-    let failure = match fetch(&api, &name).await {
-        Ok(earlier) => return Ok((api, name, earlier)),
-        Err(failure) => failure,
-    };
-    if failure.exit == Exit::NotFound && api.get_response(&describe::path(&name)).await.is_ok() {
-        return Err(Failure::failed(
-            "earlier files need version 0.9: update the bramble first",
-        ));
+    match fetch(&api, &name).await {
+        Ok(earlier) => Ok((api, name, earlier)),
+        Err(failure) => Err(api.with_suggestion(failure, &name).await),
     }
-    Err(api.with_suggestion(failure, &name).await)
 }
 
 async fn list(function: &Named, json: bool, out: &Out) -> Result<(), Failure> {

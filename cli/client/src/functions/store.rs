@@ -139,7 +139,7 @@ impl StoreFlags {
     }
 }
 
-/// Parses a function store's JSON. Also accepts the older format, which is a plain list of functions.
+/// Parses a function store's JSON. Also accepts a plain list of functions.
 fn parse(bytes: &[u8]) -> Result<Vec<StoreEntry>, Failure> {
     let (text, _) = api::text::decode_verbatim(bytes);
     let list = || serde_json::from_str::<Vec<StoreEntry>>(&text).ok();
@@ -405,7 +405,7 @@ mod tests {
         {"title":"Figlet","name":"figlet","images":{"armhf":"z"},"example":{"method":"GET","body_base64":"AA=="}}]}"#;
 
     #[test]
-    fn current_and_legacy_store_formats_are_parsed() {
+    fn store_may_be_an_object_or_a_plain_list() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(entries.len(), 2);
         assert_eq!(platforms(&entries[0].images), "arm64 x86_64");

@@ -472,7 +472,7 @@ fn app_lines(replacement: &Replacement, app: &ReplacedApp) -> Vec<String> {
     lines
 }
 
-/// Names the apps that replaced cards have left without their data. Brambles before 0.9 cannot list them.
+/// Names the apps that replaced cards have left without their data.
 pub(super) async fn warn_about_lost_apps(api: &Api, out: &Out) {
     for replacement in api
         .get::<Vec<Replacement>>(REPLACEMENTS)

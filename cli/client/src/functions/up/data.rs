@@ -21,18 +21,6 @@ use crate::{
 /// The contents of data files, by path.
 pub(super) type Data = BTreeMap<String, Vec<u8>>;
 
-/// Whether all nodes support data files.
-pub(super) async fn is_supported(api: &Api) -> bool {
-    // If the user is not allowed to list the nodes, assume support. The upload then reports any problem.
-    let nodes: Vec<v1::Node> = api.get("/api/v1/nodes").await.unwrap_or_default();
-    nodes.iter().all(|node| {
-        node.version
-            .split('.')
-            .map(|part| part.parse().unwrap_or(0_u32))
-            .ge([0, 8])
-    })
-}
-
 /// Fetches the function's current files.
 pub(super) async fn stored(api: &Api, name: &FunctionName) -> Result<v1::FunctionSource, Failure> {
     api.get(&format!("{}/source", describe::path(name))).await

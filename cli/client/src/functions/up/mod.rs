@@ -95,7 +95,7 @@ pub(crate) struct UpArgs {
 }
 
 /// Builds the images that are needed, deploys the functions and waits until they are ready.
-pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
+pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
     // Read the logins before changing directory, because their path may be relative, as it is in CI.
     let logins = LoginFile::for_current_user().read()?;
     let file = enter_project(&args.path)?;
@@ -120,8 +120,8 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     };
     // Read and validate every function before deploying any of them.
     let mut plans = Vec::new();
-    for (name, function) in &functions {
-        plans.push(plan(name, function.clone(), &project, &args, out)?);
+    for (name, function) in functions {
+        plans.push(plan(&name, function, &project, &args, out)?);
     }
     let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
     for Plan {
@@ -131,14 +131,7 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
         ignored.check_unsent(&api, &name).await?;
     }
-    for (mut planned, (name, function)) in plans.into_iter().zip(functions) {
-        if !planned.data.is_empty() && !data::is_supported(&api).await {
-            out.line(format!(
-                "{name} needs an image after all: data files need version 0.8 on every node."
-            ))?;
-            args.build = true;
-            planned = plan(&name, function, &project, &args, out)?;
-        }
+    for planned in plans {
         let deployment = &planned.deployment;
         if planned.selects_conventions {
             conventions::report_change(&api, deployment, out).await;
@@ -166,12 +159,7 @@ async fn send(
         match data::stored(api, name).await {
             Ok(stored) => {
                 data::report_others(&stored, source, &plan.data, out);
-                if earlier
-                    .as_ref()
-                    .is_err_and(|failure| failure.exit == Exit::NotFound)
-                {
-                    written::warn_before_0_9(&stored, source, &plan.data, out);
-                } else if !replace_files {
+                if !replace_files {
                     written::skip(&stored, source, &mut plan.data, out);
                 }
             }

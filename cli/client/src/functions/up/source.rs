@@ -52,8 +52,7 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
         }
     }
     check_data_size(data.len(), data.values().map(|bytes| bytes.len() as u64).sum())?;
-    // Earlier Bramble versions built an image whenever a folder had data files, so the function may rely on files that
-    // work only in an image.
+    // A function with data files may also rely on files that work only in an image.
     if !data.is_empty()
         && packages(files).is_none()
         && let Some((name, _)) = files

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::{
-    functions::source::{DataFile, Source, database_of},
+    functions::source::{Source, database_of},
     v1::FunctionSource,
 };
 
@@ -18,18 +18,6 @@ pub(super) fn skip(stored: &FunctionSource, source: &mut Source, data: &mut Data
             "Skipping files that runs have changed: {}. To replace them, add --replace-files.",
             table::plain(&kept.join(", "))
         ));
-    }
-}
-
-/// Names the data files that will be replaced on a bramble that neither records who wrote them nor keeps earlier files.
-pub(super) fn warn_before_0_9(stored: &FunctionSource, source: &Source, data: &Data, out: &Out) {
-    for (path, old) in &stored.data {
-        if source.files.contains_key(path) || data.get(path).is_some_and(|new| DataFile::of(new) != *old) {
-            out.note(format!(
-                "Replacing {}, including any changes by runs. Update the bramble to 0.9 to keep such files.",
-                table::plain(path)
-            ));
-        }
     }
 }
 
@@ -66,7 +54,7 @@ fn keep(stored: &FunctionSource, source: &mut Source, data: &mut Data) -> BTreeS
 
 #[cfg(test)]
 mod tests {
-    use api::functions::source::MAX_SOURCE_BYTES;
+    use api::functions::source::{DataFile, MAX_SOURCE_BYTES};
     use serde_json::{Value, from_value, json};
 
     use super::*;

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
 use tests::apps::Bramble;
 
@@ -24,7 +23,7 @@ fn redeployed_apps_keep_their_data() {
     remove(&bramble, &operator, "shop");
     remove(&bramble, &operator, "files");
     fs::remove_file(operator.home.path().join("compose.yaml")).unwrap();
-    compose_project_name_is_ignored_for_apps_created_by_version_0_7(&bramble, &operator);
+    compose_project_name_names_the_app(&bramble, &operator);
 }
 
 fn redeploy_replaces_only_files_that_the_app_has_not_changed(bramble: &Bramble, operator: &Operator) {
@@ -106,43 +105,21 @@ fn unused_volume_is_reported_until_it_is_reused_or_deleted(bramble: &Bramble, op
     assert_eq!(bramble.exec("shop", "cat $PGDATA/table"), "rows");
 }
 
-fn compose_project_name_is_ignored_for_apps_created_by_version_0_7(bramble: &Bramble, operator: &Operator) {
+fn compose_project_name_names_the_app(bramble: &Bramble, operator: &Operator) {
     let compose = FILES.replace("infinity", "'${TIME:-1d}'");
-    for name in ["photos", "notes"] {
-        fs::create_dir_all(operator.home.path().join(name).join("docker")).unwrap();
-        operator.write_file(&format!("{name}/docker/compose.yaml"), &compose);
-        operator.write_file(
-            &format!("{name}/docker/.env"),
-            &format!("COMPOSE_PROJECT_NAME={name}"),
-        );
-    }
+    fs::create_dir(operator.home.path().join("docker")).unwrap();
+    operator.write_file("docker/compose.yaml", &compose);
+    operator.write_file("docker/.env", "COMPOSE_PROJECT_NAME=notes");
     let up = |arguments: &str, expected: &str| {
         let result = operator.run(&format!("app up --no-wait {arguments}"));
         assert!(result.err.contains(expected), "{arguments}: {result:?}");
     };
-    // Deploy as version 0.7 did, with `COMPOSE_PROJECT_NAME` set first in the shell and then in `.env`.
-    let env_file = json!({".env": {"content": STANDARD.encode("COMPOSE_PROJECT_NAME=photos")}});
-    for (files, option) in [(json!({}), " -e COMPOSE_PROJECT_NAME=photos"), (env_file, "")] {
-        bramble.change(
-            "PUT",
-            "/api/v1/apps/docker",
-            &json!({"compose": compose, "files": files}),
-        );
-        for _ in 0..2 {
-            up(&format!("photos/docker{option}"), "Replacing app docker.");
-        }
-    }
-    up(
-        "photos/docker -e COMPOSE_PROJECT_NAME=trial",
-        "Creating app trial.",
-    );
-    up("notes/docker -e TIME=2d", "Creating app notes.");
-    up("notes/docker", "the variable TIME is no longer set");
-    for name in ["docker", "notes", "trial"] {
+    up("docker -e COMPOSE_PROJECT_NAME=trial", "Creating app trial.");
+    up("docker -e TIME=2d", "Creating app notes.");
+    up("docker", "the variable TIME is no longer set");
+    for name in ["notes", "trial"] {
         bramble.wait_for_status(name, "running");
     }
-    operator.succeeds("app remove docker");
-    up("photos/docker", "add --name docker to use them");
 }
 
 #[test]
