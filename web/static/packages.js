@@ -75,7 +75,7 @@ export function offerPackage({ status, headers }, files, { save, run }) {
   button.addEventListener("click", async () => {
     const before = files.read()[FILE];
     const lines = (before ?? "").split("\n").filter((line, index, all) => line || index < all.length - 1);
-    // An earlier version may have stored the line without installing it. Any change to the file installs it.
+    // The line may have been stored without being installed. Any change to the file installs it.
     const isListed = lines.some((line) => line.trim().toLowerCase() === name.toLowerCase());
     files.write(FILE, isListed ? `${before}\n` : [...lines, name, ""].join("\n"));
     say(problem, "");

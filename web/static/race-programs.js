@@ -30,8 +30,8 @@ function labelOf(fn) {
   return fn.namespace === DEFAULT_NAMESPACE ? fn.name : keyOf(fn);
 }
 
-/** A leader with release 0.9 does not report `uses_map`. @param {Deployed} fn */
-const canRace = (fn) => RUNTIMES.test(fn.image) && fn.uses_map !== false && inCurrentClass(fn.namespace, fn.pupil);
+/** @param {Deployed} fn */
+const canRace = (fn) => RUNTIMES.test(fn.image) && fn.uses_map && inCurrentClass(fn.namespace, fn.pupil);
 
 /** @type {(a: Deployed, b: Deployed) => number} */
 const ownFirst = (a, b) => Number(b.namespace === HOME) - Number(a.namespace === HOME) || compare(labelOf(a), labelOf(b));

@@ -12,8 +12,8 @@ import { LANGUAGE, t } from "./texts.js";
  * @typedef {object} Scene
  * @property {{ name: string, gateway?: Finished | null }[]} pis
  * @property {Record<string, Sample>} functions
- * @property {(Sample | null)[]} [samples] Older versions send neither this nor the median.
- * @property {number | null} [median_ms]
+ * @property {(Sample | null)[]} samples
+ * @property {number | null} median_ms
  */
 
 /** A graph spans at least a minute, so that the first samples are not stretched across it. */
@@ -65,7 +65,7 @@ const graphs = [
  * @param {Scene} scene
  * @param {boolean} isLed Only a leader knows the current figures.
  */
-export function showFigures({ pis, functions, samples = [], median_ms }, isLed) {
+export function showFigures({ pis, functions, samples, median_ms }, isLed) {
   const up = pis.filter(isOn).length;
   say($("up"), up === pis.length ? count(up) : `${up}/${pis.length}`);
   say($("up-label"), t("show.pis", { count: pis.length }));

@@ -50,8 +50,6 @@ function diskRow({ node, id, model, bytes: size, free_bytes: free }) {
 }
 
 export function start() {
-  // Bookmarks from 0.8 look for the ready-made apps here.
-  if (location.hash === "#store") location.replace(byId("store").href);
   const showApps = list(byId("apps"), (/** @type {import("./model.js").App} */ app) => app.name, appRow);
   refresh = poll(async () => {
     /** @type {import("./model.js").Apps} */

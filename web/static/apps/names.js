@@ -55,9 +55,6 @@ export function namesForm(path, refresh) {
   }));
 
   return async (app) => {
-    // A leader on an earlier version has no such settings.
-    form.hidden = !app.names;
-    if (!app.names) return;
     names.hear(app.names.extra.join(", "));
     const stored = keyOf(app.names.port);
     // The leader parses the Compose file to list the ports, so ask only when they may have changed.

@@ -24,7 +24,7 @@ try {
   if (owner !== joined) {
     const prefixes = ["text", "request", "call", "notice"].map((kind) => `bramble-${kind} ${user} `);
     const entries = Object.keys(localStorage).filter((key) => prefixes.some((prefix) => key.startsWith(prefix)));
-    // Version 0.7 recorded no owner, so its entries are judged by their age. Undated ones go if any is too old.
+    // If no owner is recorded, entries are judged by their age. Undated ones go if any is too old.
     if (owner || entries.some((key) => writtenAt(key) < Number(joined))) {
       for (const key of entries) if (owner || !(writtenAt(key) >= Number(joined))) localStorage.removeItem(key);
       // Stops the earlier pupil's open pages from keeping anything more.

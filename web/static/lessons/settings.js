@@ -42,7 +42,7 @@ function switchTo(code) {
   })));
 }
 
-/** Mentions work that an earlier release left behind when a lesson ended. */
+/** Mentions work that was kept when its lesson ended. */
 async function showLeftovers() {
   const { length: count } = await get(classPath("/leftovers"));
   say(part("leftovers"), t("lessons.leftovers", { count })).hidden = !count;

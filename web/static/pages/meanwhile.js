@@ -44,8 +44,8 @@ const ask = () => new Promise((answered) => {
 
 async function look() {
   const { status, response } = await ask();
-  // The controller of an earlier version does not know the address. A form is not sent again.
-  if (status === 204 || status === 404) return "form" in document.body.dataset ? location.replace("/ui/") : location.reload();
+  // A form is not sent again.
+  if (status === 204) return "form" in document.body.dataset ? location.replace("/ui/") : location.reload();
   const next = response?.getElementById("news");
   const isStarting = news.dataset.kind === "joining" && next?.dataset.kind !== "joining" && performance.now() - heard < STARTING_MS;
   if (next && !isStarting) {

@@ -42,9 +42,8 @@ const loadFiles = (all) => inParallel(AT_ONCE, all.filter(({ image, files }) => 
  * @param {Work[]} all
  */
 async function markUntouched(lesson, all) {
-  // A leader with release 0.8 does not know the state of copies.
-  const [copies, functions] = await Promise.all([copiesOf(lesson).catch(() => null), get("/api/v1/functions")]);
-  const stateOf = (/** @type {Work} */ fn) => copies?.[fn.namespace]?.find(({ name }) => name === fn.name)?.copy;
+  const [copies, functions] = await Promise.all([copiesOf(lesson), get("/api/v1/functions")]);
+  const stateOf = (/** @type {Work} */ fn) => copies[fn.namespace]?.find(({ name }) => name === fn.name)?.copy;
   for (const fn of all) fn.isUntouched = stateOf(fn) === "untouched";
 
   // Programs and withdrawn tasks are compared here. One that the pupil has run may have been typed from the board.

@@ -1,6 +1,6 @@
 // The API's types and addresses for replacing a Pi.
 
-import { Refusal, get } from "../api.js";
+import { get } from "../api.js";
 import { pageOfReplacement } from "../format.js";
 
 /** @typedef {import("../apps/model.js").Reason} Reason */
@@ -24,12 +24,9 @@ export const hasStarted = (/** @type {Replacement} */ { step }) => !["only_node"
  * @param {string} name
  */
 export async function guideIfNeeded(name) {
-  /** @type {Replacement | undefined} */
-  const replacement = await get(pathOfReplacement(name)).catch((error) => {
-    // A leader that runs 0.8 or earlier lacks this route.
-    if (!(error instanceof Refusal && error.status === 404)) throw error;
-  });
-  if (!replacement || !(hasStarted(replacement) || replacement.apps.length || replacement.warnings.length)) return false;
+  /** @type {Replacement} */
+  const replacement = await get(pathOfReplacement(name));
+  if (!(hasStarted(replacement) || replacement.apps.length || replacement.warnings.length)) return false;
   location.assign(pageOfReplacement(name));
   return true;
 }

@@ -48,7 +48,7 @@ function shortName(fn, total) {
 }
 
 /**
- * Describes a span, or returns null if its kind is from a later release.
+ * Describes a span, or returns null if its kind is unknown.
  * @param {Span} span
  * @param {Span} total
  */

@@ -429,7 +429,7 @@ mod long {
             assert!(joined.status.is_success(), "{}", joined.text());
         }
         browser.open("about:blank");
-        visit.open("/ui/apps#store");
+        visit.open("/ui/store?category=apps");
         browser.wait_for_visible_text("#count", "6 apps");
         browser.click("#cards [href$='store=mosquitto']");
         browser.wait_for_visible_text("#namespaces", "Class 7b");
