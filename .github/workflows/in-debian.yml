@@ -25,7 +25,7 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-          # The mixed-version tests build earlier releases.
+          # The mixed-version tests build earlier commits.
           fetch-depth: 0
 
       # A runner guarantees only 14 GB.

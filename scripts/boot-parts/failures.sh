@@ -82,7 +82,7 @@ fails_early() {
   leaves_advice early 4 "a driver or its firmware is missing" "Network interfaces: Devices"
 }
 
-# The card has the files of release 0.9: a status of another size, and no report.
+# The card has a status file of another size, and no report.
 starts_twice() {
   local writes
   flash late --bramble late --first-visit-code "$code" --country GB --wifi School --wifi-password "not the password"

@@ -109,11 +109,8 @@ part_slow-card() {
   report_writes "the second program"
   echo "first Python program: $first ms, second: $second ms ($((first / second)).$((first * 10 / second % 10)) times)"
 
-  # Release 0.8 has no parent interpreters.
-  if [[ $(on slow cat /etc/bramble-release) != 0.8.* ]]; then
-    check_sandbox 64
-    check_sandbox 200
-  fi
+  check_sandbox 64
+  check_sandbox 200
   without_functions slow
   sleep 30
   report_writes "checking and removing the functions"

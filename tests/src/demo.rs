@@ -178,7 +178,6 @@ impl DemoBuilder {
             .args(["--controllers", &self.controllers.unwrap_or(1).to_string()])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            // Use the environment, because earlier releases would reject the `--cpu` flag.
             .env("BRAMBLE_CPU_SHARES", self.cpu.as_deref().unwrap_or("off"))
             .envs(self.env)
             .env_remove("BRAMBLE_ADMIN_PASSWORD");

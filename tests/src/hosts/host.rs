@@ -308,7 +308,6 @@ impl Host {
     /// Returns the CA certificate that identifies the host's bramble, or `None` if it is not in one.
     pub fn authority(&self) -> Option<Vec<u8>> {
         let file = fs::read_to_string(self.folder.join("state/identity/authority.pem")).ok()?;
-        // Version 0.1 writes no checksum line.
         api::encoding::checksum::check(&file).map(Vec::from)
     }
 

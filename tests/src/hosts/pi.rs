@@ -154,7 +154,7 @@ impl Pi {
         self.system.kill(host, &self.drive.root);
     }
 
-    /// Empties the files with this `name` in all of Docker's layers, as a power cut under 0.9 did. Returns their number.
+    /// Empties the files with this `name` in all of Docker's layers, as a power cut can. Returns their number.
     pub fn empty_in_images(&self, name: &str) -> usize {
         let layers = self.drive.root.join(if uses_containerd_store() {
             "containerd-root/io.containerd.snapshotter.v1.overlayfs"

@@ -24,8 +24,7 @@ const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine
 const NAME: &str = "bramble.local";
 const FOUNDING: Wait = Wait::up_to(Duration::from_secs(180));
 
-/// The time limit for recovery. It is half of the 120 seconds for which a client would cache a stale address announced
-/// by Bramble 0.7.
+/// The time limit for recovery. It is half of the 120 seconds for which mDNS clients usually cache an address.
 const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every(Duration::from_millis(50));
 
 /// A network layout, and a fault to inject into it.

@@ -111,7 +111,7 @@ fn secrets_api_is_compatible_with_openfaas_clients() {
             response.text()
         );
     }
-    // Older clients put the namespace in the URL. A request with conflicting namespaces gets an error.
+    // Some OpenFaaS clients put the namespace in the URL. A request with conflicting namespaces gets an error.
     let in_query = send(
         "DELETE",
         "/system/secrets?namespace=openfaas-fn",

@@ -143,7 +143,7 @@ fn secret_storage_is_limited_per_namespace() {
         refused.text()
     );
     nodes.change(0, "PUT", path, &raise);
-    // A version 0.6 client replaces the namespace's whole quota. That must not reset the namespace's `shares` limits.
+    // Replacing the namespace's whole quota must not reset its `shares` limits.
     nodes.change(0, "PUT", path, &json!({"quota": {"functions": 5}}));
     for name in ["f", "g"] {
         assert_eq!(

@@ -79,13 +79,13 @@ fn bramble_still_accepts_changes_and_calls_after_losing_its_leader() {
         pi_with(&table, "leader", true),
         pi_with(&table, "controller", false),
     );
-    let legacy_client = table.pis[worker].admin();
-    let legacy_client = legacy_client
+    let hop_client = table.pis[worker].admin();
+    let hop_client = hop_client
         .with("Keep-Alive", "300")
         .with("TE", "gzip")
         .with("Proxy-Connection", "keep-alive");
     assert_eq!(
-        legacy_client.get("/system/info").status,
+        hop_client.get("/system/info").status,
         200,
         "requests with hop-by-hop headers reach the leader"
     );

@@ -69,7 +69,7 @@ fn image_that_starts_with_an_empty_file_is_found_after_an_update_and_copied_agai
     }
     while_off(&mut site, holder, |site| {
         empty(site, holder, "says");
-        // Release 0.9 has no such file.
+        // Without this record, the Pi checks all its images.
         _ = fs::remove_file(site.rack.pis[holder].drive.root.join("bramble/image-checks.json"));
     });
     wait_for_event(&site, "The image page:1 was damaged");
