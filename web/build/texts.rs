@@ -1,6 +1,5 @@
 //! Reads the files in `texts/<language>/`. `<topic>.toml` holds the portal's own texts, `messages/` translates the
-//! API's messages, and `runtime/` translates the runtimes' errors. `legacy/events.toml` holds the patterns for
-//! translating old events that have no message id.
+//! API's messages, and `runtime/` translates the runtimes' errors.
 
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
@@ -22,8 +21,6 @@ pub(crate) struct Language {
     texts: BTreeMap<String, Value>,
     /// Translations of messages, by feature (the part of the id before the first dot) and then by id.
     messages: BTreeMap<String, Table>,
-    /// Patterns for translating old events that have no message id.
-    legacy: Table,
 }
 
 impl Texts {
@@ -47,26 +44,13 @@ impl Texts {
         })
     }
 
-    /// Adds the modules that `static/messages.js` and `static/legacy-events.js` load on demand.
+    /// Adds the modules that `static/messages.js` loads on demand.
     pub(crate) fn pack_translations(&self, pack: &mut Pack) {
-        for (code, language) in self
-            .0
-            .iter()
-            .filter(|(_, language)| !language.messages.is_empty())
-        {
+        for (code, language) in &self.0 {
             for (feature, messages) in &language.messages {
                 let module = format!("export default {};\n", pairs(messages));
                 pack.add_for(Some(code), &format!("messages/{feature}.js"), module);
             }
-            let export = |name: &str| {
-                let table = language.legacy.get(name).and_then(Value::as_table);
-                format!(
-                    "export const {name} = {};\n",
-                    pairs(table.unwrap_or(&Table::new()))
-                )
-            };
-            let module = ["events", "clauses"].map(export).concat();
-            pack.add_for(Some(code), "legacy/events.js", module);
         }
     }
 
@@ -110,8 +94,6 @@ impl Language {
                     let messages = language.messages.entry(feature(&id).to_owned());
                     messages.or_default().insert(id, text);
                 }
-            } else if topic == "legacy/events" {
-                language.legacy = table;
             } else {
                 let texts = table.into_iter();
                 let texts = texts.map(|(key, text)| (format!("{topic}.{key}"), text));

@@ -130,18 +130,13 @@ export async function translateFields(data) {
 }
 
 /**
- * Returns translated copies of events, including those that Bramble 0.6 or earlier stored without an id.
+ * Returns translated copies of events.
  * @template {{ text: string, text_i18n?: MessageId }} Event
  * @param {Event[]} events
  * @returns {Promise<Event[]>}
  */
-export async function translateEvents(events) {
-  const hasLegacy = features.size > 0 && events.some((event) => !event.text_i18n);
-  const legacy = hasLegacy ? await import("./legacy-events.js").then((module) => module.loaded.then(() => module)).catch(() => null) : null;
-  return Promise.all(events.map(async (event) => ({
-    ...event,
-    text: legacy && !event.text_i18n ? legacy.translateEvent(event.text) : await translate(event.text, event.text_i18n),
-  })));
+export function translateEvents(events) {
+  return Promise.all(events.map(async (event) => ({ ...event, text: await translate(event.text, event.text_i18n) })));
 }
 
 /**

@@ -8,24 +8,6 @@ use tests::{
 
 use crate::portal::visit::Visit;
 
-/// Event texts as Bramble 0.6 stored them, without a message id, each paired with its German translation.
-const LEGACY_EVENTS: [(&str, &str); 5] = [
-    (
-        "Replica r1 fails on pi-1: exits with code 1 after 3 min (2 times); last words: <b>{name}</b> was removed.",
-        "Replik r1 auf pi-1 hat einen Fehler: endet nach 3 min mit Code 1 (2-mal); letzte Ausgabe: <b>{name}</b> was removed.",
-    ),
-    (
-        "Zoë B. joined the lesson 7. Klasse.",
-        "Zoë B. macht bei der Unterrichtsstunde 7. Klasse mit.",
-    ),
-    (
-        "A backup of shed, made 2026-03-01, was restored: 2 functions, 3 secrets, 1 user.",
-        "Ein Backup von shed (2026-03-01) wurde wiederhergestellt: 2 Funktionen, 3 Secrets, 1 Benutzer.",
-    ),
-    ("The secret key was removed.", "Das Secret key wurde entfernt."),
-    ("Nobody wrote this.", "Nobody wrote this."),
-];
-
 /// Injects `events` into the activity page as older entries, and waits for each expected text.
 fn assert_events_are_shown(browser: &Browser, events: &[(Value, &str)]) {
     let add = "const older = arguments[0].map((event) => ({ ...event, time: '2026-03-01T10:00:00Z', actor: 'admin' }));
@@ -87,7 +69,7 @@ fn portal_shows_events_and_errors_in_german() {
         let sentence = json!({"id": "sentence", "args": {"clause": {"id": "examples.hello"}}});
         json!({"text": text, "text_i18n": {"id": "list", "args": {"separator": " ", "items": [sentence, last]}}})
     };
-    let mut events = vec![
+    let events = [
         (
             list("Nested.", json!("<b>{name}</b>")),
             "Hallo sagen. <b>{name}</b>",
@@ -97,8 +79,8 @@ fn portal_shows_events_and_errors_in_german() {
             list("Partly unknown.", json!({"id": "examples.newer"})),
             "Partly unknown.",
         ),
+        (json!({"text": "This has no id."}), "This has no id."),
     ];
-    events.extend(LEGACY_EVENTS.map(|(english, german)| (json!({"text": english}), german)));
     assert_events_are_shown(browser, &events);
 
     // The join code field has the focus initially, and gets it back after an incorrect code is entered.
