@@ -81,9 +81,6 @@ pub struct PauseLesson {
 pub struct CopyFunction {
     /// The function whose source code is copied to each pupil, as `name.namespace`.
     pub function: FunctionName,
-    /// Whether to raise the class's quota by five functions before copying. Applies only if the function is a task.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub raise_quota: bool,
 }
 
 /// Response to POST `/api/v1/lessons/{code}/copy`.
@@ -94,10 +91,6 @@ pub struct Copied {
     /// The pupils whose work was kept, because they edited an earlier copy or created one with the same name. A task
     /// only adds the files that they lack.
     pub kept: Vec<String>,
-    /// The pupils who did not get a task because they already have an unrelated function with the same name. They get
-    /// the task once that function is deleted, or all controllers have release 0.10. They are not listed in `kept`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unrelated: Vec<String>,
     /// The pupils whose own function had the task's name, each with that function's new name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<String, String>,

@@ -61,9 +61,6 @@ pub(crate) enum ClassCommand {
         class: ClassArgs,
         /// The task, as NAME or NAME.NAMESPACE
         task: String,
-        /// Allow each pupil five more functions
-        #[arg(long)]
-        raise_quota: bool,
     },
     /// Save everyone's work and results as a ZIP archive
     #[command(after_help = "Examples:\n  bramble class export 'Class 7b' week-1.zip")]
@@ -137,11 +134,7 @@ pub(crate) async fn run(command: ClassCommand, out: &Out) -> Result<(), Failure>
         ClassCommand::Close(class) => set_closed(&class, true, out).await,
         ClassCommand::Open(class) => set_closed(&class, false, out).await,
         ClassCommand::ForgetDevices { class, pupil } => forget_devices(&class, &pupil, out).await,
-        ClassCommand::HandOut {
-            class,
-            task,
-            raise_quota,
-        } => hand_out(&class, &task, raise_quota, out).await,
+        ClassCommand::HandOut { class, task } => hand_out(&class, &task, out).await,
         ClassCommand::Export { class, file } => {
             let (api, path, title) = class.find().await?;
             let path = format!("{path}/export?format=zip");
@@ -231,7 +224,7 @@ async fn forget_devices(class: &ClassArgs, query: &str, out: &Out) -> Result<(),
     ))
 }
 
-async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -> Result<(), Failure> {
+async fn hand_out(class: &ClassArgs, task: &str, out: &Out) -> Result<(), Failure> {
     let function = connect::function(task, None)?;
     let (api, path, title) = class.find().await?;
     let tasks: Vec<v1::Task> = api.get("/api/v1/tasks").await?;
@@ -240,10 +233,7 @@ async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -
             "task {task} not found; import it, or deploy it with the annotation bramble.task=true"
         )));
     }
-    let body = v1::CopyFunction {
-        function,
-        raise_quota,
-    };
+    let body = v1::CopyFunction { function };
     let response = api
         .send_json(Method::POST, &format!("{path}/copy"), &body)
         .await?;
@@ -261,11 +251,6 @@ async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -
     for (name, new) in &report.renamed {
         out.note(plain(&format!(
             "{name}: another function had this name, and is now called {new}"
-        )));
-    }
-    for name in &report.unrelated {
-        out.note(plain(&format!(
-            "{name}: another function has this name; the task arrives when it is deleted"
         )));
     }
     for (name, reason) in &report.refused {

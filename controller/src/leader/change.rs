@@ -95,10 +95,10 @@ impl Bramble {
     }
 
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
-        let with_fallback = keep_fallback(&self.state(), &action, || true);
+        let with_fallback = keep_fallback(&self.state(), &action);
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
         let before = self.state();
-        let action = with_fallback(keep_replaced(&before, action, || true));
+        let action = with_fallback(keep_replaced(&before, action));
         if action.is_new() {
             self.require_current_controllers()?;
         }

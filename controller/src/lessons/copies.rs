@@ -12,10 +12,7 @@ use cluster::{
     FunctionAction, State, TaskAction,
     access::permissions::Permission::Teach,
     functions::{Function, source::SourceVersion},
-    state::{
-        command::{Actor, Expect},
-        versions::Release,
-    },
+    state::command::{Actor, Expect},
     tasks::customised::has_own_settings,
 };
 use futures_util::future::join_all;
@@ -47,10 +44,7 @@ async fn copy(
     Path(code): Path<String>,
     body: Bytes,
 ) -> Result<Json<v1::Copied>, V1Error> {
-    let v1::CopyFunction {
-        function: name,
-        raise_quota,
-    } = read_json(&body)?;
+    let v1::CopyFunction { function: name } = read_json(&body)?;
     // A copy with a draft counts as edited.
     bramble.flush_drafts().await;
     let state = bramble.state();
@@ -59,16 +53,9 @@ async fn copy(
     }
     if state.task(&name).is_some() {
         drop(state);
-        let mut report = hand_out(&bramble, &storage, &user, &code, &name, raise_quota).await?;
+        let mut report = hand_out(&bramble, &storage, &user, &code, &name).await?;
         report.warnings = runs.hand_out_warnings(&name).await;
         return Ok(Json(report));
-    }
-    if raise_quota {
-        return Err(ApiError::bad_request(message!(
-            "tasks.quota-for-tasks",
-            "raise_quota applies only to tasks; omit it to copy an ordinary function"
-        ))
-        .into());
     }
     let function = state.function(&name);
     let function = function.ok_or_else(|| cluster::Refusal::NoSuchFunction(name.clone()))?;
@@ -105,14 +92,15 @@ async fn copy(
     let copies = copies(&state, &code, &function.spec, source);
     let original = Arc::clone(source);
     drop(state);
-    if bramble.all_controllers_have(Release::V0_9) {
-        let copies = Vec::from_iter(copies.iter().filter_map(|(_, plan)| match plan {
-            CopyPlan::Deploy { spec, .. } => Some(spec.name.clone()),
-            CopyPlan::Keep => None,
-        }));
-        bramble.exempt_handouts().await;
-        bramble.change(&user, TaskAction::MarkHandouts { copies }).await?;
-    }
+    let handouts = copies.iter().filter_map(|(_, plan)| match plan {
+        CopyPlan::Deploy { spec, .. } => Some(spec.name.clone()),
+        CopyPlan::Keep => None,
+    });
+    let mark = TaskAction::MarkHandouts {
+        copies: handouts.collect(),
+    };
+    bramble.exempt_handouts().await;
+    bramble.change(&user, mark).await?;
     let (bramble, storage, user, original) = (&bramble, &storage, &user, &original);
     let deployments = copies.into_iter().map(|(pupil, plan)| async move {
         let CopyPlan::Deploy { spec, expect } = plan else {

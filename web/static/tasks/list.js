@@ -17,7 +17,7 @@ import { importer } from "./import.js";
  * A task, an entry of the course that has not become one yet, or a program, which has neither. `id` is `name.namespace`.
  * @typedef {{ id: string, task?: Task, entry?: Entry, lesson?: Lesson }} Item
  */
-/** @typedef {{ copied: number, kept: string[], unrelated?: string[], renamed?: Record<string, string>, refused?: Record<string, string> }} Report */
+/** @typedef {{ copied: number, kept: string[], renamed?: Record<string, string>, refused?: Record<string, string> }} Report */
 
 /**
  * Deploys an entry of the course, unless that has been done before.
@@ -37,17 +37,16 @@ async function deploy({ task, entry }) {
  * Explains who did not get the starter code, and whose program was renamed. The names are folded away, because the screen may be mirrored.
  * @param {Report} report
  */
-function exceptions({ kept, unrelated = [], renamed = {}, refused = {} }) {
+function exceptions({ kept, renamed = {}, refused = {} }) {
   const names = (/** @type {string[]} */ all) => ({ count: all.length, names: all.join(", ") });
   const pupilsWith = (/** @type {string} */ reason) => Object.keys(refused).filter((name) => refused[name] === reason);
   const folded = (/** @type {string} */ title, /** @type {string[]} */ texts) => h("details", null, h("summary", null, title), texts.map((text) => h("p", null, text)));
   const reasons = [...new Set(Object.values(refused))].map((reason) => t("task_list.refused", { ...names(pupilsWith(reason)), reason }));
-  if (unrelated.length) reasons.push(t("task_list.unrelated", names(unrelated)));
   const newNames = Object.entries(renamed).map(([pupil, name]) => `${pupil}: ${name}`);
   return [
     ...(newNames.length ? [folded(t("task_list.renamed", { count: newNames.length }), [newNames.join(", ")])] : []),
     ...(kept.length ? [folded(t("task_list.kept", { count: kept.length }), [kept.join(", ")])] : []),
-    ...(reasons.length ? [folded(t("task_list.missed", { count: unrelated.length + Object.keys(refused).length }), reasons)] : []),
+    ...(reasons.length ? [folded(t("task_list.missed", { count: Object.keys(refused).length }), reasons)] : []),
   ];
 }
 

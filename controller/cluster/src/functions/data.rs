@@ -32,7 +32,7 @@ use self::{earlier::FileSet, origins::Origins};
 use crate::{
     access::shares::{Tier, shares_pool},
     functions::source::SourceVersion,
-    state::{State, command::Actor, outcome::Refusal, versions::Release},
+    state::{State, command::Actor, outcome::Refusal},
 };
 
 /// The size of each of the two storage pools for data files, in bytes.
@@ -154,13 +154,6 @@ impl State {
                     .flat_map(|function| function.earlier_files.in_use()),
             )
     }
-
-    /// Whether the state contains any data file information that releases before 0.8 cannot read.
-    pub fn uses_data_files(&self) -> bool {
-        self.functions()
-            .values()
-            .any(|function| function.source_release() >= Release::V0_8)
-    }
 }
 
 /// Checks that an upload or a console run may change the file at `path`.
@@ -216,9 +209,6 @@ pub fn admit(
     let source = changes.source.as_ref().unwrap_or(&current.source);
     check_folders(source.files.keys().chain(after.keys()))?;
     check_data_size(after.len(), after.values().map(|file| file.bytes).sum())?;
-    if changes.data.values().any(Option::is_some) {
-        check_nodes(state, name)?;
-    }
 
     let provided = state.provided_files();
     let exceeds = |limit: u64, counts: &dyn Fn(&str) -> bool| {
@@ -277,24 +267,4 @@ fn storage<'a>(files: impl Iterator<Item = &'a DataFile>) -> u64 {
     files
         .map(|file| ENTRY_BYTES + if seen.insert(&file.sha256) { file.bytes } else { 0 })
         .sum()
-}
-
-/// Checks that the controllers can store data files, and that the function's replicas would receive them.
-fn check_nodes(state: &State, name: &FunctionName) -> Result<(), Message> {
-    let hosts: BTreeSet<_> = state.replicas_of(name).map(|(_, replica)| replica.node).collect();
-    let involved = state
-        .nodes()
-        .iter()
-        .filter(|(id, node)| node.controller || hosts.contains(*id));
-    let old = involved.filter(|(_, node)| Release::of(&node.facts.version) < Release::V0_8);
-    let nodes: Vec<&str> = old.map(|(_, node)| node.facts.name.as_str()).collect();
-    if nodes.is_empty() {
-        Ok(())
-    } else {
-        Err(message!(
-            "files.nodes-outdated",
-            "data files need version 0.8; ask an admin to update {nodes}",
-            nodes = nodes.join(", ")
-        ))
-    }
 }

@@ -53,8 +53,7 @@ impl State {
     }
 }
 
-/// Returns the action that starts the exemption, unless it is in force. Release 0.8 cannot read the state afterwards,
-/// so the leader waits until a change needs it.
+/// Returns the action that starts the exemption, unless it is in force.
 pub fn exemption(state: &State) -> Option<TaskAction> {
     (!state.exempts_handouts).then_some(TaskAction::ExemptHandouts {})
 }
@@ -64,31 +63,18 @@ pub fn affects(state: &State, action: &Action) -> bool {
     match action {
         Action::Function(
             FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
-        ) => state.is_task(spec) || is_held_back(state, spec.name.namespace()),
+        ) => state.is_task(spec) || is_awaited(state),
         _ => false,
     }
 }
 
-/// Whether a pupil of an open class needs the exemption, or will once all tasks have arrived.
+/// Whether there are handouts that the exemption does not cover yet, as after a restore.
 pub fn is_awaited(state: &State) -> bool {
-    state.namespaces.keys().any(|name| is_held_back(state, name))
-}
-
-fn is_held_back(state: &State, namespace: &str) -> bool {
-    let Some((class, pupil)) = state.lesson_of(namespace).zip(state.pupil(namespace)) else {
-        return false;
-    };
-    if state.exempts_handouts || class.is_closed || class.tasks.len() + pupil.tasks.len() == 0 {
-        return false;
-    }
-    let owed = class
-        .tasks
-        .iter()
-        .filter(|task| !pupil.tasks.contains(task.name()));
-    let needed = state.functions_in(namespace).count() + owed.count();
-    let quota = state
+    let mut pupils = state
         .namespaces
-        .get(namespace)
-        .and_then(|stored| stored.quota.functions);
-    quota.is_some_and(|quota| needed >= quota as usize)
+        .values()
+        .filter_map(|namespace| namespace.pupil.as_ref());
+    !state.exempts_handouts
+        && (state.lessons().values().any(|class| !class.tasks.is_empty())
+            || pupils.any(|pupil| !pupil.tasks.is_empty()))
 }

@@ -1,7 +1,7 @@
 //! Decides which pupils get a copy of a task. Each copy is first made in a clone of the state, so that the next copy is
 //! checked against the storage that remains.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use api::{Message, Timestamp, ToMessage, message, v1};
 
@@ -16,33 +16,21 @@ use crate::{
     state::{State, command::Expect, outcome::Refusal},
 };
 
-/// How many functions the `raise_quota` option adds to a class's quota.
-const QUOTA_STEP: u32 = 5;
-
 /// The number of copies after which further tasks wait for the next command, so that planning does not stall a slow Pi.
 const COPIES_PER_COMMAND: usize = 200;
 
-/// Returns the actions that hand out `task` to the class `code`, and the report for the teacher. `may_rename` is whether
-/// all controllers can rename a program that has the task's name.
+/// Returns the actions that hand out `task` to the class `code`, and the report for the teacher.
 ///
 /// # Errors
 /// If the first action would be refused.
-pub fn hand_out(
-    state: &State,
-    code: &str,
-    task: Task<'_>,
-    raise_quota: bool,
-    may_rename: bool,
-) -> Result<(Vec<TaskAction>, v1::Copied), Refusal> {
-    let lesson = state.lessons().get(code).ok_or(Refusal::NoSuchLesson)?;
-    let quota = lesson.quota.functions.filter(|_| raise_quota);
+pub fn hand_out(state: &State, code: &str, task: Task<'_>) -> Result<(Vec<TaskAction>, v1::Copied), Refusal> {
     let action = |pupils| TaskAction::HandOutTask {
         code: code.to_owned(),
         delivery: Delivery {
             task: task.name.clone(),
             pupils,
         },
-        quota: quota.map(|functions| functions.saturating_add(QUOTA_STEP)),
+        quota: None,
     };
     let mut trial = state.clone();
     apply_to_trial(&mut trial, action(Vec::new()))?;
@@ -53,11 +41,10 @@ pub fn hand_out(
         match state.copy_state(task, namespace) {
             CopyState::Edited => report.kept.push(name),
             CopyState::Starter if is_customised(state, task, namespace) => report.kept.push(name),
-            CopyState::Unrelated if may_rename => match renames.add(&mut trial, task, namespace) {
+            CopyState::Unrelated => match renames.add(&mut trial, task, namespace) {
                 Ok(new) => _ = report.renamed.insert(name, new),
                 Err(reason) => _ = report.refused.insert(name, reason),
             },
-            CopyState::Unrelated => report.unrelated.push(name),
             CopyState::Missing | CopyState::Starter => match try_copy(&mut trial, task, namespace) {
                 Ok(()) => pupils.push(namespace.to_owned()),
                 Err(reason) => _ = report.refused.insert(name, reason),
@@ -78,7 +65,6 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
             continue;
         }
         let class: Vec<_> = state.pupils(code).collect();
-        let mut full = BTreeSet::new();
         for task in lesson.tasks.iter().filter_map(|name| state.task(name)) {
             if copies >= COPIES_PER_COMMAND {
                 break;
@@ -86,7 +72,6 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
             let mut pupils = Vec::new();
             for &(namespace, pupil) in &class {
                 if pupil.tasks.contains(task.name.name())
-                    || full.contains(namespace)
                     || !matches!(
                         state.copy_state(task, namespace),
                         CopyState::Missing | CopyState::Starter
@@ -98,8 +83,6 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
                 let trial = trial.get_or_insert_with(|| state.clone());
                 if try_copy(trial, task, namespace).is_ok() {
                     pupils.push(namespace.to_owned());
-                } else if reached_quota(trial, namespace).is_some() {
-                    full.insert(namespace);
                 }
             }
             if !pupils.is_empty() {
@@ -130,25 +113,10 @@ pub(super) fn apply_to_trial(trial: &mut State, action: TaskAction) -> Result<()
     trial.apply(command).into_result().map(drop)
 }
 
-/// Returns the pupil's function quota if the pupil has reached it, and handouts still count.
-fn reached_quota(state: &State, pupil: &str) -> Option<u32> {
-    let quota = state.namespace(pupil)?.quota.functions;
-    quota.filter(|_| !state.exempts_handouts && state.used(pupil).functions >= quota)
-}
-
 /// Checks that `pupil` has room for a copy of `task`, and adds the copy to `trial`.
 pub(super) fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Message> {
     let spec = trial.copy_spec(task, pupil);
     let (name, starter) = (spec.name.clone(), task.starter());
-    if trial.function(&name).is_none()
-        && let Some(limit) = reached_quota(trial, pupil)
-    {
-        return Err(message!(
-            "tasks.quota-reached",
-            "the quota of {limit} functions is used up; the task arrives when you raise the class's quota or an old function is deleted",
-            limit
-        ));
-    }
     let edited = trial.function(&name).map(|copy| &*copy.spec);
     spec.check_stray_rules(edited).map_err(|error| error.message())?;
     let allowed = trial.namespace(pupil).map(|namespace| namespace.max_egress());

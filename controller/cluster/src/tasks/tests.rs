@@ -73,9 +73,9 @@ fn class(pupils: &[&str]) -> World {
     pupils.iter().fold(world, |world, pupil| world.does(join(pupil)))
 }
 
-fn hand_out(world: &mut World, function: &str, raise_quota: bool) -> Result<v1::Copied, Refusal> {
+fn hand_out(world: &mut World, function: &str) -> Result<v1::Copied, Refusal> {
     let task = world.state.task(&name(function)).unwrap();
-    let (mut actions, report) = plan::hand_out(&world.state, CODE, task, raise_quota, false)?;
+    let (mut actions, report) = plan::hand_out(&world.state, CODE, task)?;
     world.apply(actions.remove(0)).into_result().map(|_| report)
 }
 
@@ -103,7 +103,7 @@ fn task_copy_starts_asleep_and_omits_teacher_only_content() {
             ..FileChanges::default()
         },
     });
-    assert_eq!(hand_out(&mut world, "greet", false).unwrap().copied, 1);
+    assert_eq!(hand_out(&mut world, "greet").unwrap().copied, 1);
     let copy = world.state.function(&name("greet.ada")).unwrap();
     let source = copy.source.as_ref().unwrap();
     let files = source.source.files.keys().chain(source.data.keys());
@@ -123,13 +123,13 @@ fn task_copy_starts_asleep_and_omits_teacher_only_content() {
 #[test]
 fn handing_out_a_task_again_replaces_only_unedited_copies() {
     let mut world = class(&["ada", "ben", "cleo", "dora"]).does(program("greet.dora", "hers"));
-    assert_eq!(hand_out(&mut world, "greet", false).unwrap().unrelated, ["dora"]);
+    assert_eq!(hand_out(&mut world, "greet").unwrap().renamed["dora"], "greet-2");
     let world = world
         .does(program("greet.ben", "edited"))
         .does(remove("greet.cleo"));
     let mut world = world.does(task("greet", "second"));
-    let report = hand_out(&mut world, "greet", false).unwrap();
-    assert_eq!((report.copied, report.kept), (2, vec!["ben".to_owned()]));
+    let report = hand_out(&mut world, "greet").unwrap();
+    assert_eq!((report.copied, report.kept), (3, vec!["ben".to_owned()]));
     let codes = ["ada", "ben", "cleo", "dora"].map(|pupil| code_of(&world, &format!("greet.{pupil}")));
     assert_eq!(codes, ["second", "edited", "second", "hers"]);
     assert_eq!(plan::pending_deliveries(&world.state), None);
@@ -147,8 +147,8 @@ fn a_program_in_the_way_gets_a_name_that_no_function_or_task_has() {
     world = world
         .does(program("greet.ada", "hers"))
         .does(program("greet-2.ada", "second"));
-    hand_out(&mut world, "greet-3", false).unwrap();
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet-3").unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let action = renames::pending(&world.state).unwrap();
     let world = world.does(action.clone()).does(action);
     let codes =
@@ -161,7 +161,7 @@ fn a_program_in_the_way_gets_a_name_that_no_function_or_task_has() {
 #[test]
 fn a_program_keeps_its_name_if_the_task_cannot_arrive_or_the_plan_is_outdated() {
     let mut world = class(&["ada"]).does(program("greet.ada", "hers"));
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let outdated = renames::pending(&world.state).unwrap();
     let world = world.does(program("greet-2.ada", "newer")).does(outdated);
     assert_eq!(
@@ -172,7 +172,7 @@ fn a_program_keeps_its_name_if_the_task_cannot_arrive_or_the_plan_is_outdated() 
     // The quota is now used up.
     assert_eq!(renames::pending(&world.state), None);
     let task = world.state.task(&name("greet")).unwrap();
-    let (actions, report) = plan::hand_out(&world.state, CODE, task, false, true).unwrap();
+    let (actions, report) = plan::hand_out(&world.state, CODE, task).unwrap();
     assert_eq!((actions.len(), report.refused.len()), (1, 1));
 }
 
@@ -180,7 +180,7 @@ fn a_program_keeps_its_name_if_the_task_cannot_arrive_or_the_plan_is_outdated() 
 fn pupil_who_joins_late_gets_every_task_once() {
     let mut world = class(&[]).does(task("count", "one"));
     for function in ["greet", "count"] {
-        hand_out(&mut world, function, false).unwrap();
+        hand_out(&mut world, function).unwrap();
     }
     let world = world.does(join("ada"));
     let repeated = plan::pending_deliveries(&world.state).unwrap();
@@ -195,33 +195,18 @@ fn pupil_who_joins_late_gets_every_task_once() {
 }
 
 #[test]
-fn a_full_quota_delays_a_task_until_there_is_room() {
-    let mut world = class(&["ada", "ben"]);
-    for function in ["a.ada", "b.ada", "a.ben", "b.ben"] {
-        world = world.does(program(function, ""));
-    }
-    let report = hand_out(&mut world, "greet", false).unwrap();
-    assert!(report.refused["ada"].contains("raise the class's quota"));
-    assert_eq!(plan::pending_deliveries(&world.state), None);
-    let mut world = catch_up(world.does(remove("a.ada")));
-    assert_eq!(code_of(&world, "greet.ada"), "first");
-    assert_eq!(hand_out(&mut world, "greet", true).unwrap().copied, 2);
-    assert_eq!(world.state.lessons()[CODE].quota.functions, Some(7));
-}
-
-#[test]
 fn two_tasks_of_a_class_cannot_share_a_name() {
     let world = class(&[]).namespace("physics", Default::default());
     let mut world = world.does(task("greet.physics", ""));
-    hand_out(&mut world, "greet", false).unwrap();
-    let refusal = hand_out(&mut world, "greet.physics", false).unwrap_err();
+    hand_out(&mut world, "greet").unwrap();
+    let refusal = hand_out(&mut world, "greet.physics").unwrap_err();
     assert!(refusal.to_string().contains("withdraw it first"), "{refusal}");
 }
 
 #[test]
 fn only_a_handed_out_task_is_linked_to_pupil_functions() {
     let mut world = class(&["ada"]);
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let world = world.does(remove("greet")).does(task("greet", "other"));
     let world = world.does(task("own.ada", ""));
     for function in ["greet.ada", "own.ada"] {
@@ -233,14 +218,14 @@ fn only_a_handed_out_task_is_linked_to_pupil_functions() {
 #[test]
 fn handing_out_again_keeps_a_copy_with_its_own_settings() {
     let mut world = class(&["ada", "ben"]);
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let own = program(r#"greet.ben,"envVars":{"LEVEL":"3"}"#, "first");
     world
         .state
         .apply(crate::Command::by_user("ben", api::Timestamp::default(), own));
     for (settings, code) in [("greet", "second"), (r#"greet,"envVars":{"LEVEL":"1"}"#, "third")] {
         world = world.does(task(settings, code));
-        assert_eq!(hand_out(&mut world, "greet", false).unwrap().kept, ["ben"]);
+        assert_eq!(hand_out(&mut world, "greet").unwrap().kept, ["ben"]);
         assert_eq!(code_of(&world, "greet.ada"), code);
     }
 }
@@ -248,8 +233,8 @@ fn handing_out_again_keeps_a_copy_with_its_own_settings() {
 #[test]
 fn only_delivered_copies_are_exempt_from_the_quota() {
     let mut world = class(&["ada"]);
-    hand_out(&mut world, "greet", false).unwrap();
     assert!(!handouts::is_awaited(&world.state));
+    hand_out(&mut world, "greet").unwrap();
     let mut world = world.does(program("a.ada", ""));
     assert!(world.apply(program("b.ada", "")).into_result().is_err());
     assert!(handouts::is_awaited(&world.state));
@@ -288,7 +273,7 @@ fn forty_large_tasks_leave_room_for_a_pupils_own_work() {
             based_on,
             changes,
         });
-        assert_eq!(hand_out(&mut world, &function, false).unwrap().copied, 1);
+        assert_eq!(hand_out(&mut world, &function).unwrap().copied, 1);
     }
     let world = catch_up(world.does(join("ben")));
     assert_eq!(world.state.functions_in("ben").count(), 40);
@@ -314,7 +299,7 @@ fn forty_large_tasks_leave_room_for_a_pupils_own_work() {
 #[test]
 fn a_copy_stays_untouched_however_often_the_teacher_saves() {
     let mut world = class(&["ada", "ben"]);
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let world = world.does(program("greet.ben", "his"));
     let world = (0..21).fold(world, |world, number| {
         world.does(task("greet", &format!("# {number}")))
@@ -334,7 +319,7 @@ fn checked_task(others: &[(&str, &str)]) -> FunctionAction {
 #[test]
 fn check_keeps_files_without_an_origin_and_those_with_a_model_answer() {
     let (mut world, copy) = (class(&["ada"]).does(checked_task(&[])), name("greet.ada"));
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let data = ["own.png", "answers.txt"].map(|path| (path.to_owned(), Some(DataFile::of(b"1"))));
     let based_on = world.state.current_source(&copy).unwrap().version;
     let world = world.does(FunctionAction::ChangeFiles {
@@ -357,7 +342,7 @@ fn check_keeps_files_without_an_origin_and_those_with_a_model_answer() {
 #[test]
 fn changed_data_outdates_only_the_scores_that_cover_it() {
     let (mut world, copy) = (class(&["ada"]).does(checked_task(&[])), name("greet.ada"));
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let without_data = Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
     let world = world.does(checked_task(&[("guests.txt", "Ada")]));
     let subject = Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
@@ -426,7 +411,7 @@ fn pictures_outdate_a_score_only_if_a_program_may_read_them() {
     let mut world = ["old.png", "cat.png"]
         .iter()
         .fold(world, |world, path| upload(world, path, Some(b"1")));
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let score = |world: &World| Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
     // This covers every picture, as the scores of release 0.9 do.
     let complete = score(&world);
@@ -461,16 +446,16 @@ fn handing_out_again_lifts_only_the_rules_that_came_from_the_task() {
     };
     let protected = limited("greet", r#""bramble.task":"true","bramble.auth":"required""#);
     let mut world = class(&["ada", "ben"]).does(protected);
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let own = limited("greet.ada", r#""bramble.egress":"none""#);
     world.state.apply(crate::Command::by_user(
         "ada",
         api::Timestamp::from_millis(1),
         own,
     ));
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let mut world = world.does(task("greet", "first"));
-    hand_out(&mut world, "greet", false).unwrap();
+    hand_out(&mut world, "greet").unwrap();
     let has_rules = |copy| world.state.function(&name(copy)).unwrap().spec.has_rules();
     assert_eq!(["greet.ada", "greet.ben"].map(has_rules), [true, false]);
 }

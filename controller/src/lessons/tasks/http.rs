@@ -12,7 +12,7 @@ use axum::{
 use cluster::{
     Action, FunctionAction,
     access::permissions::Permission::{ChangeFunctions, Teach, ViewFunctions},
-    state::{command::Expect, versions::Release},
+    state::command::Expect,
     tasks::{Task, TaskAction, plan},
 };
 use http::StatusCode;
@@ -126,7 +126,6 @@ pub(in crate::lessons) async fn hand_out(
     user: &str,
     code: &str,
     name: &FunctionName,
-    raise_quota: bool,
 ) -> Result<v1::Copied, ApiError> {
     bramble.exempt_handouts().await;
     let state = bramble.state();
@@ -139,8 +138,7 @@ pub(in crate::lessons) async fn hand_out(
             problem
         )));
     }
-    let may_rename = bramble.all_controllers_have(Release::V0_10);
-    let (actions, mut report) = plan::hand_out(&state, code, task, raise_quota, may_rename)?;
+    let (actions, mut report) = plan::hand_out(&state, code, task)?;
     for action in actions {
         bramble.change(user, action).await?;
     }

@@ -15,7 +15,6 @@ use std::time::Duration;
 use api::Revision;
 use cluster::{
     leader::replaced_files::keep_replaced,
-    state::versions::{Release, controllers_without},
     tasks::{handouts, plan, renames},
 };
 
@@ -40,8 +39,8 @@ pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
 #[derive(Debug)]
 pub(super) struct Latecomers {
     bramble: Bramble,
-    /// The last revision at which there was nothing to deliver, and whether programs could be renamed at the time.
-    settled: Option<(Revision, bool)>,
+    /// The last revision at which there was nothing to deliver.
+    settled: Option<Revision>,
 }
 
 impl Latecomers {
@@ -61,24 +60,17 @@ impl LeaderTask for Latecomers {
         if handouts::is_awaited(&self.bramble.state()) {
             self.bramble.exempt_handouts().await;
         }
-        let may_rename = self.bramble.all_controllers_have(Release::V0_10);
         let state = self.bramble.state();
-        if self.settled == Some((state.revision(), may_rename)) {
+        if self.settled == Some(state.revision()) {
             return None;
         }
-        let renames = || may_rename.then(|| renames::pending(&state)).flatten();
-        let Some(action) = plan::pending_deliveries(&state).or_else(renames) else {
-            self.settled = Some((state.revision(), may_rename));
+        let Some(action) = plan::pending_deliveries(&state).or_else(|| renames::pending(&state)) else {
+            self.settled = Some(state.revision());
             return None;
         };
-        let action = keep_replaced(&state, action.into(), || {
-            self.bramble.all_controllers_have(Release::V0_9)
-        });
-        let is_supported = controllers_without(&state, &action).is_empty();
+        let action = keep_replaced(&state, action.into());
         drop(state);
-        if is_supported {
-            self.bramble.propose_and_log(action).await;
-        }
+        self.bramble.propose_and_log(action).await;
         None
     }
 }

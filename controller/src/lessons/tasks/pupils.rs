@@ -11,7 +11,7 @@ use cluster::{
     FunctionAction,
     access::permissions::{Permission::ChangeFunctions, allows},
     lessons::{Lesson, progress::UnsavedProgress},
-    state::{command::Expect, versions::Release},
+    state::command::Expect,
     tasks::{Task, plan},
 };
 use http::StatusCode;
@@ -104,7 +104,6 @@ async fn reset(
     allows(&state, user, ChangeFunctions, Some(pupil))?;
     let task = state.task_of(&copy).filter(|task| *task.name != copy);
     let task = task.ok_or_else(|| no_such_task(name))?;
-    bramble.require_controllers(Release::V0_9)?;
     let Some(function) = state.function(&copy) else {
         bramble.exempt_handouts().await;
         let action = plan::redeliver(&bramble.state(), task, pupil).map_err(ApiError::forbidden)?;
@@ -112,10 +111,10 @@ async fn reset(
         let teacher = state.lesson_of(pupil).map_or(user, |class| class.by.as_str());
         return bramble.change_as(teacher, action.into()).await.map(drop);
     };
-    let (starter, with_code) = (task.starter(), bramble.all_controllers_have(Release::V0_10));
+    let starter = task.starter();
     // Another language needs another runtime, and so a deployment.
     if function.spec.image != task.spec.image {
-        if with_code && function.source.is_some() {
+        if function.source.is_some() {
             storage
                 .change_files(user, &copy, Vec::new(), |planner| planner.set_code_aside())
                 .await?;
@@ -130,9 +129,7 @@ async fn reset(
         bramble.change_as(user, deploy.into()).await?;
     }
     storage
-        .change_files(user, &copy, Vec::new(), |planner| {
-            planner.start_again(&starter, with_code)
-        })
+        .change_files(user, &copy, Vec::new(), |planner| planner.start_again(&starter))
         .await
         .map(drop)
 }

@@ -18,7 +18,6 @@ use cluster::{
         ENTRY_BYTES, FileChanges,
         plan::{FilePlan, Planner},
     },
-    state::versions::Release,
 };
 use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::Instant};
@@ -112,18 +111,7 @@ impl Storage {
     ) -> Result<v1::FilesSaved, ApiError> {
         let checked = || -> Result<(u64, FilePlan), ApiError> {
             let state = self.bramble.state();
-            let planner = Planner::new(&state, name, self.bramble.all_controllers_have(Release::V0_9))?;
-            let plan = plan(planner).map_err(ApiError::forbidden)?;
-            // A controller that is being updated may still roll back to a version that does not support data files.
-            if plan.action.is_some()
-                && !state.uses_data_files()
-                && !self.bramble.all_controllers_have(Release::V0_8)
-            {
-                return Err(ApiError::forbidden(message!(
-                    "files.update-in-progress",
-                    "files cannot be saved until all controllers have been updated; try again afterwards"
-                )));
-            }
+            let plan = plan(Planner::new(&state, name)?).map_err(ApiError::forbidden)?;
             Ok((version(&state, name), plan))
         };
         if !contents.is_empty() {

@@ -129,13 +129,13 @@ async fn store(storage: &Storage, run: &RunFiles, is_host: bool) -> Result<KeptF
     }
     let saved = storage.change_files(&run.user, &run.function, contents, |planner| {
         if is_host {
-            return planner.run(run, &written);
+            return Ok(planner.run(run, &written));
         }
         let reason = message!(
             "files.function-moved",
             "the function has moved to another Pi; run it again"
         );
-        planner.refuse_run(run, &written, reason)
+        Ok(planner.refuse_run(run, &written, reason))
     });
     let saved = saved.await?;
     Ok(KeptFiles {

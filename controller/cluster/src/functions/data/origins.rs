@@ -15,7 +15,7 @@ pub type Origins = BTreeMap<String, Origin>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The contents, or `None` if a run deleted the file. The record applies only while these are current, because
-    /// saving source code and older releases change files without updating it.
+    /// saving source code changes files without updating it.
     pub file: Option<DataFile>,
     /// The hashes that the last upload may have had. Empty if `file` itself was uploaded.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -33,7 +33,7 @@ pub(crate) fn find<'a>(function: &'a Function, path: &str) -> Option<&'a Origin>
     (origin.file == function.source.as_ref()?.file(path)).then_some(origin)
 }
 
-/// Returns the superseded uploads of each file that runs have changed, or may have changed under release 0.8.
+/// Returns the superseded uploads of each file that runs have changed, or may have changed without a record.
 pub(crate) fn superseded(function: &Function) -> BTreeMap<String, BTreeSet<String>> {
     let mut uploads = BTreeMap::new();
     let Some(current) = &function.source else {

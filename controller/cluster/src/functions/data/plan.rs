@@ -4,10 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
     FunctionName, Message, ToMessage as _,
-    functions::source::{
-        DataFile, MAX_DATA_BYTES, MAX_DATA_FILES, MAX_SOURCE_BYTES, Source, check_data_name, database_files,
-        database_of, is_text,
-    },
+    functions::source::{DataFile, MAX_SOURCE_BYTES, Source, database_files, database_of, is_text},
     message,
     v1::EarlierFilesCause as Cause,
 };
@@ -45,23 +42,18 @@ pub struct FilePlan {
 pub struct Planner<'a> {
     pub(super) state: &'a State,
     pub(super) function: &'a Function,
-    pub(super) supports_sets: bool,
 }
 
 impl<'a> Planner<'a> {
-    /// Creates a planner. `supports_sets` is whether all controllers can store earlier files.
+    /// Creates a planner.
     ///
     /// # Errors
     /// Fails if there is no such function.
-    pub fn new(state: &'a State, name: &FunctionName, supports_sets: bool) -> Result<Self, Refusal> {
+    pub fn new(state: &'a State, name: &FunctionName) -> Result<Self, Refusal> {
         let function = state
             .function(name)
             .ok_or_else(|| Refusal::NoSuchFunction(name.clone()))?;
-        Ok(Self {
-            state,
-            function,
-            supports_sets,
-        })
+        Ok(Self { state, function })
     }
 
     pub(super) fn name(&self) -> &'a FunctionName {
@@ -112,7 +104,7 @@ impl<'a> Planner<'a> {
             if code(path).is_none() && (file.is_some() || !set.holds_code(current, path)) {
                 check_path(&current.source, path)?;
             }
-            // A node with release 0.8 sends a journal without its unchanged database.
+            // A set may hold a journal without its database.
             if !set.files.contains_key(database_of(path)) && current.file(database_of(path)).is_some() {
                 return Err(message!(
                     "files.journal-alone",
@@ -159,13 +151,11 @@ impl<'a> Planner<'a> {
             // With an origin, restored code would count as a run's output.
             files.retain(|path, _| changes.data.contains_key(path) || !is_code(&current.source, path));
         }
-        if self.supports_sets {
-            changes.origins = if changes.by_run || changes.restored.is_some() {
-                origins::written(self.function, current, files)
-            } else {
-                origins::uploaded(files)
-            };
-        }
+        changes.origins = if changes.by_run || changes.restored.is_some() {
+            origins::written(self.function, current, files)
+        } else {
+            origins::uploaded(files)
+        };
         let mut plan = FilePlan::default();
         if let Some(set) = set {
             let names = Vec::from_iter(set.files.keys().map(String::as_str).take(4));
@@ -176,30 +166,13 @@ impl<'a> Planner<'a> {
                     ""
                 };
             plan.texts = self.texts(&set);
-            plan.has_set = self.supports_sets;
-            plan.notice = Some(if self.supports_sets {
-                changes.replaced = Some(set);
-                message!(
-                    "files.replaced",
-                    "the previous contents of {names} can be restored from the earlier files",
-                    names
-                )
-            } else if leaves_room(current, &set)
-                && let Some(folder) = self.add_as_folder(&mut changes, &set)
-            {
-                message!(
-                    "files.replaced-in-folder",
-                    "the previous contents of {names} are in the folder {folder}",
-                    names,
-                    folder
-                )
-            } else {
-                message!(
-                    "files.replaced-for-good",
-                    "there was no room to keep the previous contents of {names}; update all controllers to keep earlier files",
-                    names
-                )
-            });
+            plan.has_set = true;
+            plan.notice = Some(message!(
+                "files.replaced",
+                "the previous contents of {names} can be restored from the earlier files",
+                names
+            ));
+            changes.replaced = Some(set);
         }
         plan.action = self.action(changes);
         Ok(plan)
@@ -225,22 +198,6 @@ impl<'a> Planner<'a> {
         });
         texts.collect()
     }
-
-    /// Adds `set` to `changes` as ordinary data files, which release 0.8 can store. Returns their folder, if they fit.
-    pub(super) fn add_as_folder(&self, changes: &mut FileChanges, set: &FileSet) -> Option<String> {
-        let (current, mut extended) = (self.current().ok()?, changes.clone());
-        // The name depends on the contents, so that a repeated request is harmless.
-        let hashes: String = set.present().map(|(_, file)| file.sha256.as_str()).collect();
-        let folder = format!("earlier-files-{:.8}", DataFile::of(hashes.as_bytes()).sha256);
-        for (path, file) in set.present() {
-            let path = format!("{folder}/{path}");
-            check_data_name(&path).ok()?;
-            extended.set(current, &path, Some(file.clone()));
-        }
-        admit(self.state, self.name(), current, &extended).ok()?;
-        *changes = extended;
-        Some(folder)
-    }
 }
 
 /// Returns the error for a set that does not exist.
@@ -249,13 +206,6 @@ pub fn no_such_set() -> Message {
         "files.no-such-set",
         "these earlier files have been restored or removed; check the current list"
     )
-}
-
-/// Whether half of the function's storage would remain for later saves if `set` were stored as data files.
-fn leaves_room(current: &SourceVersion, set: &FileSet) -> bool {
-    let used: u64 = current.data.values().map(|stored| stored.file.bytes).sum();
-    used + set.bytes() <= MAX_DATA_BYTES as u64 / 2
-        && current.data.len() + set.files.len() <= MAX_DATA_FILES / 2
 }
 
 impl FileChanges {

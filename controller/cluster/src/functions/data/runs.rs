@@ -20,12 +20,8 @@ use crate::{
 
 impl Planner<'_> {
     /// Saves the files of `run`, or sets them aside. `written` describes each file that the run wrote or emptied.
-    ///
-    /// # Errors
-    /// Fails if the files can be neither saved nor set aside.
-    pub fn run(&self, run: &RunFiles, written: &DataFiles) -> Result<FilePlan, Message> {
-        let task = self.state.task(self.name()).filter(|_| self.supports_sets);
-        let refusal = task.map(|_| {
+    pub fn run(&self, run: &RunFiles, written: &DataFiles) -> FilePlan {
+        let refusal = self.state.task(self.name()).map(|_| {
             message!(
                 "files.run-of-task",
                 "a run does not change a task's files, because every pupil and every check starts with them"
@@ -35,28 +31,11 @@ impl Planner<'_> {
     }
 
     /// Sets the files of `run` aside for `reason`, without any change to the function's current files.
-    ///
-    /// # Errors
-    /// Returns `reason` if the controllers cannot store earlier files.
-    pub fn refuse_run(
-        &self,
-        run: &RunFiles,
-        written: &DataFiles,
-        reason: Message,
-    ) -> Result<FilePlan, Message> {
-        if self.supports_sets {
-            self.plan_run(run, written, Some(reason))
-        } else {
-            Err(reason)
-        }
+    pub fn refuse_run(&self, run: &RunFiles, written: &DataFiles, reason: Message) -> FilePlan {
+        self.plan_run(run, written, Some(reason))
     }
 
-    fn plan_run(
-        &self,
-        run: &RunFiles,
-        written: &DataFiles,
-        refusal: Option<Message>,
-    ) -> Result<FilePlan, Message> {
+    fn plan_run(&self, run: &RunFiles, written: &DataFiles, refusal: Option<Message>) -> FilePlan {
         let paths = run.changes.keys().chain(&run.emptied);
         let mut files: Contents = paths
             .map(|path| (path.clone(), written.get(path).cloned()))
@@ -67,7 +46,7 @@ impl Planner<'_> {
                 && (check_data_name(path).is_ok() || file.as_ref().is_some_and(|file| file.bytes > 0))
         });
         if files.is_empty() {
-            return Ok(FilePlan::default());
+            return FilePlan::default();
         }
         let base = self.function.sources().find(|saved| saved.covers(run.base));
         // If the base version is no longer in the history, any text file may have been edited.
@@ -82,23 +61,10 @@ impl Planner<'_> {
             Some(reason) => Err((Cause::Refused, reason)),
             None => self.keep(run, &files, is_edited),
         };
-        let (cause, reason) = match kept {
-            Ok(plan) => return Ok(plan),
-            Err(refused) => refused,
-        };
-        // A node with release 0.8 does not send the unchanged parts of a database.
-        if let Ok(current) = self.current() {
-            for member in Vec::from_iter(files.keys().flat_map(|path| database_files(path))) {
-                if let Some(file) = current
-                    .file(&member)
-                    .filter(|_| !run.lost && !is_edited(current, &member))
-                {
-                    files.entry(member).or_insert(Some(file));
-                }
-            }
-        }
-        let files = self.with_valid_names(files);
-        self.set_aside(FileSet { cause, files }, reason)
+        kept.unwrap_or_else(|(cause, reason)| {
+            let files = self.with_valid_names(files);
+            self.set_aside(FileSet { cause, files }, reason)
+        })
     }
 
     fn keep(
@@ -170,50 +136,29 @@ impl Planner<'_> {
             .map_err(refused)
     }
 
-    fn set_aside(&self, set: FileSet, reason: Message) -> Result<FilePlan, Message> {
-        let (mut changes, texts) = (FileChanges::default(), self.texts(&set));
-        let (action, notice) = if set.present().next().is_none() {
+    fn set_aside(&self, set: FileSet, reason: Message) -> FilePlan {
+        if set.present().next().is_none() {
             let notice = message!(
                 "files.not-deleted",
                 "the files that the program deleted remain: {reason}",
                 reason
             );
-            return Ok(FilePlan {
+            return FilePlan {
                 notice: Some(notice),
                 ..FilePlan::default()
-            });
-        } else if self.supports_sets {
-            let action = EarlierFilesAction::SetFilesAside {
-                name: self.name().clone(),
-                set,
             };
-            (
-                Some(action.into()),
-                message!(
-                    "files.set-aside",
-                    "the program's files were set aside, and can be restored from the earlier files: {reason}",
-                    reason
-                ),
-            )
-        } else if let Some(folder) = self.add_as_folder(&mut changes, &set) {
-            (
-                self.action(changes),
-                message!(
-                    "files.set-aside-in-folder",
-                    "the program's files were set aside in the folder {folder}: {reason}",
-                    folder,
-                    reason
-                ),
-            )
-        } else {
-            return Err(reason);
-        };
-        Ok(FilePlan {
-            action,
+        }
+        let (name, texts) = (self.name().clone(), self.texts(&set));
+        FilePlan {
+            action: Some(EarlierFilesAction::SetFilesAside { name, set }.into()),
             texts,
-            has_set: self.supports_sets,
-            notice: Some(notice),
-        })
+            has_set: true,
+            notice: Some(message!(
+                "files.set-aside",
+                "the program's files were set aside, and can be restored from the earlier files: {reason}",
+                reason
+            )),
+        }
     }
 
     /// Renames the files that could not be restored under their own names, and drops deletions that have no effect.

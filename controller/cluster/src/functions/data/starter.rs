@@ -11,7 +11,6 @@ use api::{
 use super::{
     FileChanges, admit,
     earlier::{EarlierFilesAction, FileSet},
-    is_code,
     plan::{FilePlan, Planner},
 };
 use crate::{
@@ -49,8 +48,8 @@ impl Planner<'_> {
     }
 
     /// Replaces all files with those of `starter`, and keeps them as earlier files. The code also becomes an earlier
-    /// version. Release 0.9 cannot restore a set that contains code, so that is included only `with_code`.
-    pub fn start_again(&self, starter: &SourceVersion, with_code: bool) -> Result<FilePlan, Message> {
+    /// version.
+    pub fn start_again(&self, starter: &SourceVersion) -> Result<FilePlan, Message> {
         let current = self.current()?;
         let mut changes = FileChanges {
             is_reset: true,
@@ -77,12 +76,12 @@ impl Planner<'_> {
         }
         admit(self.state, self.name(), current, &changes)?;
 
-        let texts = current
+        let replaced = current
             .source
             .files
             .keys()
-            .filter(|path| with_code || !is_code(&current.source, path));
-        let replaced = texts.chain(current.data.keys()).filter(|path| differs(path));
+            .chain(current.data.keys())
+            .filter(|path| differs(path));
         let set = FileSet::of(current, replaced, Cause::Reset);
         let (texts, has_set) = (self.texts(&set), !set.files.is_empty());
         changes.replaced = has_set.then_some(set);

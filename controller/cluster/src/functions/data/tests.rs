@@ -82,8 +82,8 @@ fn end_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)], failed:
         .iter()
         .filter_map(|(path, bytes)| Some((path.clone(), DataFile::of(bytes.as_ref()?))))
         .collect();
-    let planner = plan::Planner::new(&world.state, &run.function, true).unwrap();
-    let plan = planner.run(&run, &written).unwrap();
+    let planner = plan::Planner::new(&world.state, &run.function).unwrap();
+    let plan = planner.run(&run, &written);
     if let Some(action) = plan.action {
         world.apply(action).into_result().unwrap();
     }
@@ -270,22 +270,6 @@ fn data_storage_is_limited_per_function_per_namespace_and_in_total() {
 }
 
 #[test]
-fn functions_with_data_files_never_run_on_outdated_nodes() {
-    let old = |facts: &mut api::NodeFacts| "0.7.0".clone_into(&mut facts.version);
-    let mut world = game().node_with(2, 924, old).scaled("game", 2).settled();
-    assert!(
-        upload(&mut world, "game", "cat.png", 1)
-            .unwrap_err()
-            .contains("need version 0.8")
-    );
-
-    let mut world = game();
-    upload(&mut world, "game", "cat.png", 1).unwrap();
-    let world = world.node_with(2, 924, old).scaled("game", 2).settled();
-    assert_eq!(world.spread("game"), [(1, 2)]);
-}
-
-#[test]
 fn renaming_to_an_invalid_name_keeps_the_original_file() {
     let mut world = game();
     let base = current(&world).version;
@@ -301,7 +285,7 @@ fn replace(world: &mut World, function: &str, mib: u64) {
         bytes: mib << 20,
         ..DataFile::of(&world.state.revision().0.to_le_bytes())
     };
-    let planner = plan::Planner::new(&world.state, &name(function), true).unwrap();
+    let planner = plan::Planner::new(&world.state, &name(function)).unwrap();
     let plan = planner.upload(&[("c.db".to_owned(), Some(file))].into()).unwrap();
     world.apply(plan.action.unwrap()).into_result().unwrap();
 }
@@ -348,14 +332,14 @@ fn largest_namespace_gives_way_when_the_pool_of_earlier_files_is_full() {
 }
 
 #[test]
-fn journal_from_a_0_8_node_never_meets_another_database() {
+fn journal_that_was_set_aside_alone_never_meets_another_database() {
     let mut world = game();
     replace(&mut world, "game", 1);
     let base = current(&world).version;
     save_run(&mut world, base, &[("c.db", Some("rows"))]);
     assert!(save_run(&mut world, base, &[("c.db-journal", Some("old"))]).contains("set aside"));
     assert_eq!(Vec::from_iter(current(&world).data.keys()), ["c.db"]);
-    let planner = plan::Planner::new(&world.state, &name("game"), true).unwrap();
+    let planner = plan::Planner::new(&world.state, &name("game")).unwrap();
     let restored = planner.restore(world.state.revision().0, &BTreeMap::new());
     assert!(restored.unwrap_err().contains("another copy of its database"));
 }

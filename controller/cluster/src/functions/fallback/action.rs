@@ -55,13 +55,9 @@ fn updated<'a>(state: &State, action: &'a Action) -> Option<&'a FunctionName> {
 }
 
 /// Returns a function that wraps `action`, or any action that contains it, in [`FallbackAction::KeepFallback`]. It changes
-/// nothing unless `action` updates a function and the controllers support that.
-pub fn keep_fallback<S: FnOnce() -> bool>(
-    state: &State,
-    action: &Action,
-    is_supported: S,
-) -> impl FnOnce(Action) -> Action + use<S> {
-    let name = updated(state, action).filter(|_| is_supported()).cloned();
+/// nothing unless `action` updates a function.
+pub fn keep_fallback(state: &State, action: &Action) -> impl FnOnce(Action) -> Action + use<> {
+    let name = updated(state, action).cloned();
     |action| match name {
         Some(name) => {
             let action = Box::new(action);

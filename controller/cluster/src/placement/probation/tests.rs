@@ -66,7 +66,7 @@ impl Scenario {
             spec: spec(&format!(r#"env,"envVars":{{"acts":"{acts}"}}{extra}"#)),
             expect: Expect::Any,
         });
-        let action = keep_fallback(&self.world.state, &action, || true)(action);
+        let action = keep_fallback(&self.world.state, &action)(action);
         self.does(action)
     }
 

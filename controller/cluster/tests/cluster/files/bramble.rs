@@ -8,7 +8,10 @@ use api::{
 };
 use cluster::{
     Action, Command, FunctionAction, State,
-    functions::data::plan::{FilePlan, Planner},
+    functions::data::{
+        FileChanges,
+        plan::{FilePlan, Planner},
+    },
     leader::replaced_files::keep_replaced,
     state::command::Expect,
 };
@@ -28,8 +31,6 @@ fn spec(image: &str) -> Arc<FunctionSpec> {
 #[derive(Default)]
 pub(super) struct Bramble {
     pub(super) state: State,
-    /// Whether a controller still runs release 0.8.
-    pub(super) is_mixed: bool,
     /// The controllers' stored files, by hash.
     stored: BTreeMap<String, String>,
 }
@@ -50,7 +51,7 @@ impl Bramble {
 
     /// Applies `action`, and deletes the stored files that the state no longer lists.
     pub(super) fn apply(&mut self, action: impl Into<Action>) {
-        let action = keep_replaced(&self.state, action.into(), || !self.is_mixed);
+        let action = keep_replaced(&self.state, action.into());
         let at = Timestamp::from_millis(self.state.revision().0 * 20_000);
         self.state
             .apply(Command::by_user("ada", at, action))
@@ -95,7 +96,7 @@ impl Bramble {
     }
 
     fn planner(&self) -> Planner<'_> {
-        Planner::new(&self.state, &name(), !self.is_mixed).unwrap()
+        Planner::new(&self.state, &name()).unwrap()
     }
 
     fn execute(&mut self, plan: FilePlan) -> String {
@@ -111,6 +112,20 @@ impl Bramble {
     pub(super) fn upload(&mut self, path: &str, text: &str) -> String {
         let files = [(path.to_owned(), Some(self.store(text)))].into();
         self.execute(self.planner().upload(&files).unwrap())
+    }
+
+    /// Stores a data file without a record of where it came from.
+    pub(super) fn store_without_origin(&mut self, path: &str, text: &str) {
+        let changes = FileChanges {
+            data: [(path.to_owned(), Some(self.store(text)))].into(),
+            ..FileChanges::default()
+        };
+        let based_on = self.version();
+        self.apply(FunctionAction::ChangeFiles {
+            name: name(),
+            based_on,
+            changes,
+        });
     }
 
     /// Saves a run that turned `before` into `after`, and returns the notice.
@@ -140,7 +155,7 @@ impl Bramble {
                     .insert(path.clone(), text.cloned().map(String::into_bytes));
             }
         }
-        self.execute(self.planner().run(&run, &written).unwrap())
+        self.execute(self.planner().run(&run, &written))
     }
 
     /// Returns the ids and contents of the sets of earlier files, newest first.

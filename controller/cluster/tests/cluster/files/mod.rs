@@ -5,7 +5,6 @@ mod model;
 
 use std::time::Duration;
 
-use api::encoding::versioned::Versioned as _;
 use cluster::{
     FunctionAction, Moment,
     functions::data::earlier::{Expiry, LIFETIME},
@@ -21,9 +20,8 @@ fn folder(files: &[(&str, &str)]) -> Folder {
         .collect()
 }
 
-fn diary(is_mixed: bool) -> Bramble {
+fn diary() -> Bramble {
     let mut bramble = Bramble::default();
-    bramble.is_mixed = is_mixed;
     bramble.deploy(folder(&[("todo.txt", "milk")]));
     bramble.upload("c.db", "seed");
     bramble
@@ -42,7 +40,7 @@ fn run(bramble: &mut Bramble, files: &[(&str, &str)], killed: bool) -> String {
 
 #[test]
 fn journal_is_set_aside_with_its_database_and_restoring_can_be_undone() {
-    let mut bramble = diary(false);
+    let mut bramble = diary();
     let finish = start(&bramble, &[("c.db-wal", "1 row"), ("todo.txt", "tea")], true);
     assert_eq!(run(&mut bramble, &[("c.db", "2000 rows")], false), "");
     let winner = bramble.folder();
@@ -77,7 +75,7 @@ fn journal_is_set_aside_with_its_database_and_restoring_can_be_undone() {
 
 #[test]
 fn files_with_refused_names_can_be_restored_under_other_names() {
-    let mut bramble = diary(false);
+    let mut bramble = diary();
     assert_eq!(run(&mut bramble, &[(".lock", ""), ("a", "1")], false), "");
     run(
         &mut bramble,
@@ -100,7 +98,7 @@ fn files_with_refused_names_can_be_restored_under_other_names() {
 
 #[test]
 fn run_that_ends_after_an_image_was_deployed_is_set_aside() {
-    let mut bramble = diary(false);
+    let mut bramble = diary();
     let finish = start(&bramble, &[("c.db", "rows")], false);
     bramble.deploy_image();
     finish(&mut bramble);
@@ -110,7 +108,7 @@ fn run_that_ends_after_an_image_was_deployed_is_set_aside() {
 
 #[test]
 fn uploading_a_folder_creates_one_set() {
-    let mut bramble = diary(false);
+    let mut bramble = diary();
     for text in ["old", "new"] {
         for number in 0..8 {
             bramble.upload(&number.to_string(), text);
@@ -129,9 +127,14 @@ fn runs_supersede_the_last_upload() {
             .unwrap()
             .is_superseded(path, text.as_bytes())
     };
-    for stored_by_0_8 in [false, true] {
-        let mut bramble = diary(stored_by_0_8);
-        bramble.is_mixed = false;
+    for lacks_origin in [false, true] {
+        let mut bramble = Bramble::default();
+        bramble.deploy(folder(&[("todo.txt", "milk")]));
+        if lacks_origin {
+            bramble.store_without_origin("c.db", "seed");
+        } else {
+            bramble.upload("c.db", "seed");
+        }
         assert!(!is_superseded(&bramble, "c.db", "seed"));
         for text in ["1", "2"] {
             run(&mut bramble, &[("c.db", text), ("todo.txt", text)], false);
@@ -139,7 +142,7 @@ fn runs_supersede_the_last_upload() {
         }
         assert!(is_superseded(&bramble, "c.db", "seed") && is_superseded(&bramble, "todo.txt", "milk"));
         assert!(!is_superseded(&bramble, "c.db", "1") && bramble.sets().is_empty());
-        assert_eq!(is_superseded(&bramble, "c.db", ""), stored_by_0_8);
+        assert_eq!(is_superseded(&bramble, "c.db", ""), lacks_origin);
         bramble.upload("c.db", "seed");
         assert!(!is_superseded(&bramble, "c.db", "seed"));
         bramble.restore(0);
@@ -148,22 +151,8 @@ fn runs_supersede_the_last_upload() {
 }
 
 #[test]
-fn earlier_files_go_into_folders_while_a_controller_runs_0_8() {
-    let mut bramble = diary(true);
-    let finish = start(&bramble, &[("c.db-wal", "row")], true);
-    let notices = [bramble.upload("c.db", "new"), finish(&mut bramble)];
-    let files = bramble.folder();
-    for notice in notices {
-        let folder = &notice[notice.find("earlier-files-").unwrap()..][..22];
-        assert_eq!(files[&format!("{folder}/c.db")], "seed");
-    }
-    assert!(files["c.db"] == "new" && !files.contains_key("c.db-wal"));
-    assert_eq!(bramble.state.version(), 7);
-}
-
-#[test]
 fn sets_expire_by_running_time_whatever_their_date() {
-    let (mut bramble, mut expiry) = (diary(false), Expiry::default());
+    let (mut bramble, mut expiry) = (diary(), Expiry::default());
     bramble.upload("c.db", "saved in 1970");
     let start = Moment::new(LIFETIME * 3);
     for age in [Duration::ZERO, LIFETIME - Duration::from_secs(1)] {

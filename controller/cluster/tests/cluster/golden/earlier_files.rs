@@ -42,9 +42,7 @@ fn earlier_files_match_their_golden_files() {
         "set-aside",
         EarlierFilesAction::SetFilesAside { name: name(), set },
     );
-    let plan = Planner::new(&state, &name(), true)
-        .unwrap()
-        .restore(2, &[].into());
+    let plan = Planner::new(&state, &name()).unwrap().restore(2, &[].into());
     apply(&mut state, "restore", plan.unwrap().action.unwrap());
     apply(
         &mut state,
