@@ -19,7 +19,6 @@ use cluster::{
         },
         update::Edition,
     },
-    state::versions::Release,
 };
 use http::StatusCode;
 
@@ -43,13 +42,10 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Starts labelling earlier copies, if every controller can. Call this before a change that sets a copy aside.
+    /// Starts labelling earlier copies. Call this before a change that sets a copy aside.
     pub(super) async fn label_copies(&self, user: &str) -> Result<(), ApiError> {
-        let is_needed = {
-            let state = self.bramble.state();
-            state.apps().have_existed() && !state.apps().labels_copies()
-        };
-        if is_needed && self.bramble.all_controllers_have(Release::V0_9) {
+        let has_labels = self.bramble.state().apps().labels_copies();
+        if !has_labels {
             self.bramble.change(user, AppAction::LabelCopies).await?;
         }
         Ok(())

@@ -1,14 +1,10 @@
 //! The routes that exclude a volume from every backup, and include it again.
 
-use api::message;
 use axum::{
     Extension,
     extract::{Path, State},
 };
-use cluster::{
-    BackupAction, access::permissions::Permission::ChangeNodes, apps::backup::check_exclusion,
-    state::versions::Release,
-};
+use cluster::{BackupAction, access::permissions::Permission::ChangeNodes, apps::backup::check_exclusion};
 use http::StatusCode;
 
 use super::Apps;
@@ -32,15 +28,6 @@ async fn exclude(
         let model = apps.open(nodes.state, &name, app)?.model;
         check_exclusion(nodes, &name, app, &model, &volume).map_err(ApiError::conflict)
     })?;
-    // A newly updated controller that is still in its trial period may roll back to a version that cannot read backup
-    // exclusions.
-    if !apps.bramble.all_controllers_have(Release::V0_8) {
-        return Err(ApiError::unavailable(message!(
-            "backup.exclusions-need-update",
-            "lasting exclusions need version 0.8 on every controller; finish updating the bramble first"
-        ))
-        .into());
-    }
     let action = BackupAction::ExcludeVolume {
         app: name,
         volume,

@@ -28,7 +28,6 @@ use cluster::{
     AppAction, Refusal, State,
     apps::{App, AppChange, copies::thinning::Ages, plan::plan, update::plan::Trials},
     sealed::Sealed,
-    state::versions::Release,
 };
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Peer};
@@ -179,7 +178,7 @@ impl LeaderTask for Planner<'_> {
 
     async fn pass(&mut self) -> Option<Duration> {
         let bramble = &self.0.bramble;
-        let (mut actions, for_copies, is_busy) = {
+        let (actions, is_busy) = {
             let state = bramble.state();
             let mut actions = plan(bramble.memory().nodes(&state), bramble.clock.wall());
             actions.extend(
@@ -187,16 +186,13 @@ impl LeaderTask for Planner<'_> {
                     .observe(bramble.memory().nodes(&state), bramble.clock.now()),
             );
             actions.extend(self.2.observe(&state, bramble.clock.now()));
+            actions.extend(cluster::apps::copies::next(
+                bramble.memory().nodes(&state),
+                bramble.clock.wall(),
+            ));
             let is_busy = |app: &App| app.transfer.is_some() || app.updates.pending.is_some();
-            let for_copies =
-                cluster::apps::copies::next(bramble.memory().nodes(&state), bramble.clock.wall());
-            (
-                actions,
-                for_copies,
-                state.apps().iter().any(|(_, app)| is_busy(app)),
-            )
+            (actions, state.apps().iter().any(|(_, app)| is_busy(app)))
         };
-        actions.extend(for_copies.filter(|_| bramble.all_controllers_have(Release::V0_10)));
         for action in actions {
             bramble.propose_and_log(action.into()).await;
         }

@@ -19,7 +19,6 @@ use cluster::{
     AppAction,
     access::permissions::Permission::ChangeNodes,
     apps::{AppChange, Content, names::settings},
-    state::versions::Release,
 };
 use http::{HeaderMap, StatusCode};
 use schemars::JsonSchema;
@@ -79,8 +78,6 @@ async fn set(
     let consequences = apps.inspect(&name, |nodes, app| {
         settings::check(nodes.state, &name, app, &wanted, &loopback_ports).map_err(ApiError::conflict)
     })?;
-    apps.check_names_can_be_stored(&wanted)
-        .map_err(ApiError::unavailable)?;
     if !confirmed && !consequences.is_empty() {
         let question = Message::join(" ", consequences);
         return Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question).into());
@@ -98,17 +95,6 @@ impl Apps {
         };
         let (reading, _) = deploy::read(self, Some(name.to_owned()), None, project).await?;
         Ok(reading.loopback_ports)
-    }
-
-    /// Refuses settings while a controller may still roll back to a version that cannot read them.
-    fn check_names_can_be_stored(&self, names: &NameSettings) -> Result<(), Message> {
-        if names.is_empty() || self.bramble.all_controllers_have(Release::V0_9) {
-            return Ok(());
-        }
-        Err(message!(
-            "apps.names-during-update",
-            "extra names and a chosen port need version 0.9 on every Pi; finish updating the bramble first"
-        ))
     }
 
     /// Commits the settings, unless the app already has them.
@@ -159,11 +145,6 @@ impl Apps {
             warnings.push(settings::not_restored(&app.name, reason));
         }
         warnings.extend(settings::drop_unavailable(&state, &app.name, &mut app.names));
-        drop(state);
-        if let Err(reason) = self.check_names_can_be_stored(&app.names) {
-            app.names = NameSettings::default();
-            warnings.push(settings::not_restored(&app.name, reason));
-        }
         warnings.extend(settings::reminder(&app.name, &app.names, &app.ports));
         warnings
     }

@@ -27,7 +27,6 @@ use cluster::{
         },
     },
     functions::images::{Resolution, resolve_name},
-    state::versions::Release,
 };
 use http::StatusCode;
 
@@ -98,18 +97,6 @@ impl Apps {
         }
     }
 
-    /// Checks that every node involved supports app updates.
-    fn check_versions(&self, app: &App) -> Result<(), Message> {
-        let state = self.bramble.state();
-        if !self.bramble.all_controllers_have(Release::V0_8) {
-            return Err(message!(
-                "apps.controllers-outdated",
-                "app updates that can be rolled back need Bramble 0.8 on every controller; finish updating the bramble first"
-            ));
-        }
-        plan::check_version(&state, app)
-    }
-
     /// Converts a deployment to an app update if the deployment changes an image, if an update is already in
     /// progress, or if it `is_required`. Adds messages for the user to `notes`.
     pub(super) async fn as_update(
@@ -161,14 +148,6 @@ impl Apps {
                 to
             )
         }));
-        if let Err(reason) = self.check_versions(app) {
-            notes.push(message!(
-                "apps.no-rollback",
-                "Warning: this update cannot be undone ({reason}).",
-                reason
-            ));
-            return Ok(None);
-        }
         let request = Request {
             edition,
             model,
@@ -186,45 +165,15 @@ impl Apps {
         request: Request<'_>,
     ) -> Result<Decision, ApiError> {
         self.label_copies(user).await?;
-        let mut decision = {
-            let (state, memory) = (self.bramble.state(), self.bramble.memory());
-            begin::decide(
-                memory.nodes(&state),
-                name,
-                app,
-                request,
-                self.bramble.clock.wall(),
-            )
-            .map_err(ApiError::conflict)?
-        };
-        if let Decision::Begin(
-            Update::Begin {
-                keeps_standby_copy, ..
-            },
-            _,
-        ) = &mut decision
-        {
-            *keeps_standby_copy &= self.bramble.all_controllers_have(Release::V0_10);
-        }
-        // Use only commands that 0.8 can read while a controller runs it, or may return to it.
-        if let Decision::Begin(
-            Update::Begin {
-                give_up,
-                long_running,
-                ..
-            },
-            _,
-        ) = &mut decision
-            && !self.bramble.all_controllers_have(Release::V0_9)
-        {
-            long_running.clear();
-            for generation in std::mem::take(give_up) {
-                self.bramble
-                    .change(user, AppAction::DeleteVolumes { generation })
-                    .await?;
-            }
-        }
-        Ok(decision)
+        let (state, memory) = (self.bramble.state(), self.bramble.memory());
+        begin::decide(
+            memory.nodes(&state),
+            name,
+            app,
+            request,
+            self.bramble.clock.wall(),
+        )
+        .map_err(ApiError::conflict)
     }
 
     async fn change_updates(&self, user: &str, name: &str, update: Update) -> Result<(), ApiError> {
@@ -300,7 +249,6 @@ async fn update(
         read_json(&body)?
     };
     let app = find(&apps.bramble.state(), &name)?.clone();
-    apps.check_versions(&app).map_err(ApiError::conflict)?;
     plan::check_idle(&name, &app).map_err(ApiError::conflict)?;
     let (edition, mut check) = apps.look_for_updates(&name, &app).await?;
     if check.newer.is_empty() {

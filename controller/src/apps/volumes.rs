@@ -84,8 +84,7 @@ async fn delete_unused(
     apps.call_node(home.node, Request::delete(path), Body::empty())
         .await
         .map(drop)?;
-    // Despite its name, `BackupAction::note` can record any event. It is used because every release that supports apps
-    // can read it.
+    // Despite its name, `BackupAction::note` can record any event.
     let event = message!(
         "apps.volume-deleted",
         "The unused volume {volume} of app {name} was deleted.",

@@ -13,7 +13,6 @@ use cluster::{
     NodeAction, ReplacementAction,
     access::permissions::Permission::ChangeNodes,
     replacements::{Replacement, view},
-    state::versions::Release,
 };
 use http::StatusCode;
 
@@ -172,7 +171,7 @@ pub(super) async fn take_over(
         .apps()
         .iter()
         .any(|(_, app)| app.home.node == old && app.home.disk.is_none());
-    if (has_apps || state.replacement(old).is_some()) && bramble.all_controllers_have(Release::V0_9) {
+    if has_apps || state.replacement(old).is_some() {
         bramble
             .change(user, ReplacementAction::begin(&state, old))
             .await?;

@@ -122,7 +122,7 @@ pub enum AppChange {
         /// The images.
         images: Images,
     },
-    /// Take away the access that an earlier release gave the app although its Compose file rules it out.
+    /// Take away the access that the app has although its Compose file rules it out.
     Limit {
         /// The app version that has the access.
         version: u64,

@@ -11,7 +11,7 @@ use api::{
 use super::{App, Content, place::Nodes, ports};
 use crate::{
     backup::Exclusions,
-    state::{State, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, apply::Change, outcome::Refusal},
 };
 
 /// Whether the app's node has been removed, so that a restore replaces the app.
@@ -137,14 +137,7 @@ pub fn check_exclusion(
             volume
         ));
     }
-    match nodes.state.node(app.home.node).map(|node| &node.facts) {
-        Some(facts) if Release::of(&facts.version) < Release::V0_8 => Err(message!(
-            "apps.cannot-exclude-yet",
-            "{node} cannot exclude volumes from a backup; update it first",
-            node = facts.name
-        )),
-        _ => Ok(usage.map_or(0, |usage| usage.bytes)),
-    }
+    Ok(usage.map_or(0, |usage| usage.bytes))
 }
 
 /// Marks the ports of app `name` for automatic assignment if another app already publishes them. Returns each such port

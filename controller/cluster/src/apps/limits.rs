@@ -20,7 +20,7 @@ pub struct Limits {
     pub internal: BTreeSet<String>,
     /// Whether some services must not reach each other.
     pub separates_services: bool,
-    /// The access that the app had from an earlier release and has lost, and how to open it again.
+    /// The access that the app has lost because its Compose file rules it out, and how to open it again.
     pub closed: Vec<Reason>,
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn missing_addresses(nodes: Nodes<'_>, app: &App) -> Option<[Message;
         [
             message!(
                 "apps.port-address-missing",
-                "These ports are closed, because no running Pi with version 0.11 or later has their address: {ports}.",
+                "These ports are closed, because no running, up-to-date Pi has their address: {ports}.",
                 ports
             ),
             message!(

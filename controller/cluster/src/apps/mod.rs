@@ -76,7 +76,7 @@ pub struct Apps {
     apps: BTreeMap<String, Arc<App>>,
     /// The volume copies that no app uses.
     unused: BTreeMap<Generation, UnusedCopy>,
-    /// Whether copies are labelled and thinned out. Until then, commands have the same effects as in 0.8.
+    /// Whether copies are labelled and thinned out. A command turns this on, so that earlier log entries replay unchanged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     labels_copies: bool,
     /// Every extra name that an app has or had. None is ever removed, because browsers may keep the app's scripts.
@@ -453,7 +453,7 @@ pub struct UnusedCopy {
     pub location: Location,
     /// Whether the volumes are kept or deleted.
     pub fate: Fate,
-    /// The copy's metadata, unless it dates from 0.8 or is being deleted.
+    /// The copy's metadata, unless it was set aside before copies had labels, or is being deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<copies::Label>,
     /// For a copy that is being deleted, whether its node must spare it if the app has run on it.

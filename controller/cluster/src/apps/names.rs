@@ -15,10 +15,7 @@ use api::{
 };
 
 use super::{App, place::Nodes};
-use crate::state::{
-    State,
-    versions::{Release, nodes_before},
-};
+use crate::state::State;
 
 /// Returns the names of all nodes. No app can use these as its host name.
 pub(super) fn node_names(state: &State) -> BTreeSet<String> {
@@ -123,25 +120,7 @@ pub(super) fn addresses(nodes: Nodes<'_>, name: &str, app: &App) -> Addresses {
             "The app has no .local name at the moment. To reach its chosen port, give it an extra name."
         ));
     }
-    if !app.names.is_empty() {
-        found
-            .warnings
-            .extend(check_nodes(nodes.state).err().map(Message::sentence));
-    }
     found
-}
-
-/// Checks that every node follows the settings for names. An older node would serve the portal at an app's name.
-fn check_nodes(state: &State) -> Result<(), Message> {
-    let outdated = nodes_before(state, Release::V0_9);
-    if outdated.is_empty() {
-        return Ok(());
-    }
-    Err(message!(
-        "apps.names-need-update",
-        "extra names and a chosen port need version 0.9 on every Pi; update {names}",
-        names = outdated.join(", ")
-    ))
 }
 
 /// Returns the app that uses the host name `name.local`.

@@ -8,10 +8,7 @@ use api::{
 use sha2::{Digest as _, Sha256};
 
 use super::{App, Content, Fate, Location, Step, copies::rescue::Rescue, ports};
-use crate::state::{
-    State,
-    versions::{Release, controllers_before},
-};
+use crate::state::State;
 
 /// Returns the app orders for `node`, without the apps' Compose models. The controller adds the models, because only
 /// the controller can decrypt them.
@@ -79,9 +76,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                 },
             };
             // An update needs a complete copy.
-            let allows_losses = step == Step::Copying
-                && of_transfer.is_some()
-                && controllers_before(state, Release::V0_10).is_empty();
+            let allows_losses = step == Step::Copying && of_transfer.is_some();
             add(
                 to,
                 Order {
@@ -180,7 +175,7 @@ fn route(app: &App) -> Route {
         )
     });
     let mut names = app.names.clone();
-    // Nodes of every release treat a port of no service as closed, and choose no other in its place.
+    // Nodes treat a port of no service as closed, and choose no other in its place.
     if let Some(port) = names
         .port
         .as_mut()

@@ -20,7 +20,7 @@ use crate::{
         capacity,
         schedule::{Reason, closed},
     },
-    state::{State, versions::Release},
+    state::State,
 };
 
 /// An app's requirements for its node.
@@ -166,18 +166,6 @@ impl<'a> Nodes<'a> {
 
     fn check_can_run(self, needs: Needs<'_>, id: NodeId, node: &Node) -> Result<(), Message> {
         let facts = &node.facts;
-        if Release::of(&facts.version) < Release::V0_7 {
-            return Err(message!(
-                "apps.node-outdated",
-                "it must be updated before it can run apps"
-            ));
-        }
-        if needs.outline.network_right.is_some() && Release::of(&facts.version) < Release::V0_10 {
-            return Err(message!(
-                "apps.right-needs-update",
-                "it must be updated before it can run apps with a network right"
-            ));
-        }
         if facts.engine != EngineKind::Docker {
             return Err(message!(
                 "apps.needs-docker",

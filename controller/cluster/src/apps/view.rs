@@ -18,11 +18,7 @@ use super::{
     plan, ports, rights, update,
     volumes::unused,
 };
-use crate::{
-    nodes::NodePhase,
-    state::versions::{Release, nodes_before},
-    time::has_passed,
-};
+use crate::{nodes::NodePhase, time::has_passed};
 
 /// The number of bytes written per day that would wear out a typical card within a few years.
 const HEAVY_DAILY_WRITE_BYTES: u64 = 1 << 30;
@@ -214,8 +210,7 @@ fn status(
             message!("apps.status-moving", "Moving from {node} to {to}.", node, to),
         );
     }
-    // Report an update or rollback as `Starting`, because 0.7 clients know no other suitable phase that makes them keep
-    // waiting.
+    // An update or rollback counts as `Starting`, so that clients keep waiting.
     if let Some(pending) = &app.updates.pending {
         return (AppPhase::Starting, update::view::sentence(pending));
     }
@@ -368,14 +363,6 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             node = nodes.state.node_name(id),
             port = port.published,
             protocol = port.protocol
-        ));
-    }
-    let names = nodes_before(nodes.state, Release::V0_7).join(", ");
-    if !names.is_empty() {
-        warnings.push(message!(
-            "apps.unreachable-from-outdated",
-            "Update {names}. An older version cannot publish the app's ports or connect functions to it.",
-            names
         ));
     }
     warnings.into_iter().map(Reason::from).collect()

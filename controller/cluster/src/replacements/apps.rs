@@ -10,10 +10,7 @@ use api::{
 use super::Replacement;
 use crate::{
     apps::{App, Content, Location, UnusedCopy, copies::rescue, place::Nodes, plan, view},
-    state::{
-        State,
-        versions::{Release, controllers_before},
-    },
+    state::State,
     time::Moment,
 };
 
@@ -229,12 +226,6 @@ pub(super) fn losses(nodes: Nodes<'_>, old: NodeId, now: Timestamp) -> Vec<Messa
 
 /// Checks that the replacement will move an earlier copy.
 fn check_rescue(nodes: Nodes<'_>, copy: &UnusedCopy, now: Timestamp) -> Result<(), Message> {
-    if !controllers_before(nodes.state, Release::V0_10).is_empty() {
-        return Err(message!(
-            "replace.rescue-needs-update",
-            "that needs Bramble 0.10 on every controller"
-        ));
-    }
     if nodes.state.apps().is_being_rescued(copy) {
         return Ok(());
     }

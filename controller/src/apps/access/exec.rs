@@ -53,7 +53,7 @@ async fn exec(
             choose_service(&name, app, exec.service.clone())?,
         )
     };
-    let permit = apps.admit(&user, home.node)?;
+    let permit = apps.admit(&user)?;
     // Every command is recorded as an event before it runs. Its arguments are omitted, because they may include a
     // password.
     let event = message!(

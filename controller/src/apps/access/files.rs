@@ -180,7 +180,7 @@ impl Job {
     /// Streams the node's response. Downloads are sent as attachments, so that browsers never render or execute them,
     /// whatever the file name.
     async fn read(self, apps: Apps, headers: HeaderMap) -> Result<Response, V1Error> {
-        let permit = apps.admit(&self.user, self.copy.node)?;
+        let permit = apps.admit(&self.user)?;
         let response = apps.relay(self.copy.node, Request::post(self.url()), Body::empty());
         let (parts, body) = response.await?.into_parts();
         let (kind, extension) = match self.request.action {
@@ -231,7 +231,7 @@ impl Job {
 
     /// Records a write operation in the activity list, and only then forwards the operation to the node.
     async fn write(self, apps: Apps, headers: HeaderMap, body: Body) -> Result<StatusCode, V1Error> {
-        let permit = apps.admit(&self.user, self.copy.node)?;
+        let permit = apps.admit(&self.user)?;
         let stopping = || {
             ApiError::unavailable(message!(
                 "files.cut-off",

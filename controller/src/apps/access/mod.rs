@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::{Message, NodeId, Reason, ToMessage as _, message};
 use axum::body::{Body, to_bytes};
-use cluster::{BackupAction, apps::App, state::versions::Release};
+use cluster::{BackupAction, apps::App};
 use http::{HeaderMap, Request, Response, StatusCode};
 use tokio::time::sleep;
 use transport::{Peer, ResponseBody, frames};
@@ -58,18 +58,8 @@ fn abbreviate(text: &str) -> String {
 }
 
 impl Apps {
-    /// Checks that `node` supports commands and file access, and acquires a permit for one such operation by `user`.
-    fn admit(&self, user: &str, node: NodeId) -> Result<Permit, ApiError> {
-        let state = self.bramble.state();
-        if let Some(node) = state.node(node)
-            && Release::of(&node.facts.version) < Release::V0_8
-        {
-            return Err(ApiError::conflict(message!(
-                "apps.access-needs-update",
-                "commands and files need version 0.8 on the app's Pi; update {name} first",
-                name = node.facts.name
-            )));
-        }
+    /// Acquires a permit for one command or file operation by `user`.
+    fn admit(&self, user: &str) -> Result<Permit, ApiError> {
         self.sessions.try_acquire(user, 1, SESSIONS_PER_USER).ok_or_else(|| {
             let message = message!(
                 "apps.too-many-sessions",
@@ -104,8 +94,7 @@ impl Apps {
     }
 
     async fn record(&self, user: &str, node: NodeId, event: Message) -> Result<(), ApiError> {
-        // Despite its name, `BackupAction::note` can record any event. It is used because every release that supports
-        // apps can read it.
+        // Despite its name, `BackupAction::note` can record any event.
         let action = BackupAction::note(event, Some(node), false);
         self.bramble.change(user, action).await.map(drop)
     }

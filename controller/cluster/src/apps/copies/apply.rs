@@ -53,7 +53,7 @@ impl Change<'_> {
         label.map(|label| Label { at, ..label })
     }
 
-    /// Starts labelling copies, beginning with the only ones that 0.8 described: those for a rollback.
+    /// Starts labelling copies, beginning with the only ones that the state already describes: those for a rollback.
     pub(in crate::apps) fn label_copies(&mut self) {
         let apps = &mut self.state.apps;
         apps.labels_copies = true;

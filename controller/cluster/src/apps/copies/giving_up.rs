@@ -74,7 +74,7 @@ impl Change<'_> {
                 });
                 return effects.keep(copy, label);
             }
-            // While a controller runs 0.9, an update does not set the standby copy aside.
+            // An update without `keeps_standby_copy` has not set the standby copy aside.
             Cause::StandbyRenewed(app, at)
                 if self.state.apps.labels_copies
                     && app.updates.is_on_trial()

@@ -1,8 +1,8 @@
 //! An app's earlier copies: the data that an update, a rollback, a recovery or a removal has left behind, or
 //! that was found on a disk.
 //!
-//! Every [`UnusedCopy`] that is not being deleted is an earlier copy. Its [`Label`] says what it holds. Copies from 0.8
-//! have no label, and are kept until an admin deletes them.
+//! Every [`UnusedCopy`] that is not being deleted is an earlier copy. Its [`Label`] says what it holds. A copy
+//! without a label is kept until an admin deletes it.
 
 mod apply;
 pub mod found;
@@ -23,7 +23,6 @@ use super::{
     ports,
     update::{Edition, Update, plan},
 };
-use crate::state::versions::{Release, controllers_before};
 
 /// The metadata of an earlier copy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -82,7 +81,7 @@ impl UnusedCopy {
         self.label.as_ref()?.on_disk.as_deref()
     }
 
-    /// Whether an admin must supply a definition before the copy can be used. One from 0.8 can run its app's current one.
+    /// Whether an admin must supply a definition before the copy can be used. An unlabelled one can run its app's current one.
     fn needs_project(&self, apps: &Apps) -> bool {
         self.edition().is_none() && (self.origin() == Some(Origin::Found) || apps.get(&self.app).is_none())
     }
@@ -185,7 +184,7 @@ impl Apps {
     }
 }
 
-/// Returns the next action that keeps, lists or rescues a copy. Every controller needs 0.10 for these.
+/// Returns the next action that keeps, lists or rescues a copy.
 pub fn next(nodes: Nodes<'_>, now: Timestamp) -> Option<AppAction> {
     giving_up::next(nodes)
         .or_else(|| found::next(nodes))
@@ -211,18 +210,9 @@ pub fn use_copy(nodes: Nodes<'_>, generation: Generation) -> Result<AppAction, M
         return Err(lacks_project());
     }
     if let Some(app) = nodes.state.apps.get(name) {
-        // Older controllers can read a rollback, which has the same effect.
         let update = if app.updates.earlier_copy() == Some(generation) {
             plan::roll_back(nodes, name, app)?
         } else {
-            let outdated = controllers_before(nodes.state, Release::V0_9).join(", ");
-            if !outdated.is_empty() {
-                return Err(message!(
-                    "apps.copy-needs-update",
-                    "using this copy needs Bramble 0.9 on every controller; update {outdated} first",
-                    outdated
-                ));
-            }
             plan::check_switch(nodes, name, app, Some(generation))?;
             Update::UseCopy {
                 replaces: app.version,

@@ -15,7 +15,7 @@ use crate::{
         plan::{RETRY_AFTER, drain, is_available},
         update::plan::check_available,
     },
-    state::{State, apply::Change, outcome::Refusal, versions::Release},
+    state::{State, apply::Change, outcome::Refusal},
     time::has_passed,
 };
 
@@ -102,10 +102,8 @@ pub(crate) fn target(nodes: Nodes<'_>, copy: &UnusedCopy, now: Timestamp) -> Res
         address: None,
     };
     let fits = |id: &NodeId| {
-        let is_current = |node: &crate::nodes::Node| Release::of(&node.facts.version) >= Release::V0_10;
         *id != copy.location.node
             && is_available(state, *id)
-            && state.node(*id).is_some_and(is_current)
             && nodes
                 .check(
                     needs,
@@ -118,12 +116,9 @@ pub(crate) fn target(nodes: Nodes<'_>, copy: &UnusedCopy, now: Timestamp) -> Res
     };
     let home = state.apps.get(&copy.app).map(|app| app.home.node);
     let mut candidates = home.into_iter().chain(state.nodes().keys().copied());
-    candidates.find(fits).ok_or_else(|| {
-        message!(
-            "apps.rescue-no-node",
-            "no other Pi with Bramble 0.10 has room for it"
-        )
-    })
+    candidates
+        .find(fits)
+        .ok_or_else(|| message!("apps.rescue-no-node", "no other Pi has room for it"))
 }
 
 /// Returns the next step, if a card with earlier copies is being replaced.

@@ -69,7 +69,7 @@ pub(in crate::apps) fn expendable<'a>(
     copies.into_iter().rev().chain(oldest).collect()
 }
 
-/// Whether the app's Pi holds copies that 0.8 might have deleted. These must not make a script's update fail.
+/// Whether the app's Pi holds copies that Bramble keeps as a precaution. These must not make a script's update fail.
 pub(in crate::apps) fn holds_extra_copies(nodes: Nodes<'_>, app: &App) -> bool {
     let apps = &nodes.state.apps;
     apps.earlier_copies().iter().any(|copy| {

@@ -18,7 +18,7 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
         .get(&copy.app)
         .and_then(|app| app.updates.earlier.as_ref());
     let rollback = rollback.filter(|earlier| earlier.copy == Some(generation));
-    // A copy from 0.8 has no label, but its use may reveal the same facts.
+    // If a copy has no label, its use may reveal the same facts.
     let at = match copy.origin() {
         Some(Origin::Found) => copy.on_disk().map(|label| label.at),
         _ => copy.label.as_ref().map(|label| label.at),
@@ -80,10 +80,7 @@ fn reason(origin: Option<Origin>, on_disk: Option<&CopyLabel>) -> Message {
         Some(Origin::IncompleteMove) => {
             message!("apps.origin-incomplete-move", "Source of an incomplete move")
         }
-        None => message!(
-            "apps.origin-unknown",
-            "Kept before all controllers had Bramble 0.9"
-        ),
+        None => message!("apps.origin-unknown", "Origin unknown"),
     }
 }
 

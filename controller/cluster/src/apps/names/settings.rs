@@ -11,7 +11,7 @@ use api::{
     message, v1,
 };
 
-use super::{check_nodes, published, target};
+use super::{published, target};
 use crate::{
     apps::{
         App, Apps,
@@ -118,14 +118,12 @@ pub fn check(
         }
     };
     if let Some(port) = wanted.port.as_ref().filter(|_| wanted.port != app.names.port) {
-        check_nodes(state)?;
         if !ports.contains(port) {
             return Err(choose_port());
         }
         consequences.extend(reminder(name, wanted, &ports::published(app)));
     }
     for host in wanted.extra.difference(&app.names.extra) {
-        check_nodes(state)?;
         state.apps.check_name_is_free(name, host)?;
         target(name, app, wanted.port.as_ref()).ok_or_else(choose_port)?;
     }
@@ -157,12 +155,6 @@ pub fn check(
 /// Removes the settings that the app `name` cannot have when it is restored, and returns a warning for each.
 pub fn drop_unavailable(state: &State, name: &str, saved: &mut NameSettings) -> Vec<Message> {
     let mut reasons = Vec::new();
-    if !saved.is_empty()
-        && let Err(reason) = check_nodes(state)
-    {
-        *saved = NameSettings::default();
-        reasons.push(reason);
-    }
     saved.extra.retain(|host| {
         let checked = state.apps.check_name_is_free(name, host);
         checked.map_err(|reason| reasons.push(reason)).is_ok()

@@ -19,7 +19,6 @@ use crate::apps::{
     },
     place::{Needs, Nodes},
 };
-use crate::state::versions::{Release, controllers_before};
 
 /// A request to update an app.
 #[derive(Debug)]
@@ -43,7 +42,7 @@ pub enum Decision {
     Begin(Update, Vec<Message>),
 }
 
-/// Decides how to begin an update.
+/// Decides how to begin an update. Copies must already be labelled, or the update would delete the previous one.
 ///
 /// # Errors
 /// If a copy to give up is unknown, or if the update needs a copy for which no room can be made.
@@ -124,11 +123,7 @@ pub fn decide(
     }
     notes.extend(give_up.iter().copied().map(space::given_up));
 
-    let retention = match plan::retention(nodes, name, app, now) {
-        // Without labels, `Replace` would delete the previous copy.
-        Retention::Replace if !apps.labels_copies() => Retention::SetAside,
-        retention => retention,
-    };
+    let retention = plan::retention(nodes, name, app, now);
     if !matches!(copying, Copying::Skipped(_)) {
         let mut older = apps.automatic_copies(name);
         if retention != Retention::Replace {
@@ -155,8 +150,7 @@ pub fn decide(
         retention,
         give_up: give_up.iter().map(|copy| copy.location.generation).collect(),
         long_running: long_running(nodes, app, request.model),
-        keeps_standby_copy: app.standby.is_some()
-            && controllers_before(nodes.state, Release::V0_10).is_empty(),
+        keeps_standby_copy: app.standby.is_some(),
         starts: request.deployment.is_some(),
         namespaces: request.deployment,
         edition: Box::new(request.edition),
@@ -209,10 +203,6 @@ fn make_space<'a>(
 
 /// Returns the services of `model` that are not expected to exit.
 fn long_running(nodes: Nodes<'_>, app: &App, model: &Model) -> BTreeSet<String> {
-    // Older controllers cannot store the result.
-    if !nodes.state.apps.labels_copies() {
-        return BTreeSet::new();
-    }
     let report = nodes.apps.copy(&app.home);
     let is_long_running = |name: &String, service: &Service| {
         let awaits_exit = |other: &Service| other.depends_on.get(name) == Some(&Condition::Completed);

@@ -18,7 +18,7 @@ use crate::{
         plan::is_available,
         ports,
     },
-    state::{State, versions::Release},
+    state::State,
     time::{Moment, has_passed},
 };
 
@@ -45,22 +45,6 @@ pub fn check_idle(name: &str, app: &App) -> Result<(), Message> {
             "apps.is-updating",
             "app {name} is being updated or rolled back; wait until that has finished, or cancel it",
             name
-        )),
-        None => Ok(()),
-    }
-}
-
-/// Checks that the app's node has a version that supports updates with a rollback.
-///
-/// # Errors
-/// If the node is too old.
-pub fn check_version(state: &State, app: &App) -> Result<(), Message> {
-    let node = state.node(app.home.node);
-    match node.filter(|node| Release::of(&node.facts.version) < Release::V0_8) {
-        Some(node) => Err(message!(
-            "apps.home-outdated",
-            "{node} needs Bramble 0.8 for app updates that can be rolled back; update that Pi first",
-            node = node.facts.name
         )),
         None => Ok(()),
     }

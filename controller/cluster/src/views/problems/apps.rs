@@ -11,7 +11,6 @@ use crate::{
     apps::{self, App, Content},
     nodes::NodePhase,
     problems::{Onset, Problem, Survey},
-    state::versions::{Release, nodes_before},
     views::engine,
 };
 
@@ -268,11 +267,7 @@ fn check_standby(
 
 /// Must run after the checks of USB backups, whose alerts cover this problem.
 fn check_backup(&Evidence { state, memory, .. }: &Evidence<'_>, name: &str, app: &App, survey: &mut Survey) {
-    // Backups are recorded only once every node has been updated.
-    if app.backed_up.is_some()
-        || app.content != Content::Ready
-        || !nodes_before(state, Release::V0_9).is_empty()
-    {
+    if app.backed_up.is_some() || app.content != Content::Ready {
         return;
     }
     let id = ProblemKind::AppNotBackedUp.id(name);

@@ -14,7 +14,7 @@ use api::{
     updates::Architecture,
 };
 use cluster::{
-    AccessAction, Action, AppAction, FunctionAction, NodeAction, SettingsAction, UpdateAction,
+    AccessAction, AppAction, FunctionAction, NodeAction, SettingsAction, UpdateAction,
     access::namespaces::Namespace,
     apps::{
         AppChange, Content, Fate, Images, Outline, Place, Step, backup, orders::orders, place::Needs, plan,
@@ -22,7 +22,7 @@ use cluster::{
     },
     leader::sync::desired,
     nodes::NodePhase,
-    state::{command::Expect, versions::controllers_without},
+    state::command::Expect,
     updates::UpdateChange,
 };
 
@@ -76,14 +76,6 @@ fn unsuitable_node_is_rejected_for_an_app_with_a_reason() {
         (facts(1), 1355, "needs 1356 MiB of disk space, but only 1355 MiB"),
         (
             NodeFacts {
-                version: "0.6.0".to_owned(),
-                ..facts(1)
-            },
-            4000,
-            "pi-1: it must be updated",
-        ),
-        (
-            NodeFacts {
                 engine: EngineKind::Process,
                 ..facts(1)
             },
@@ -109,31 +101,6 @@ fn an_app_goes_to_the_pi_with_the_most_unreserved_memory() {
     assert_eq!(choice(&leader, Some(pi(2))), Ok(card(1)));
     leader.does(AppAction::change("cache", AppChange::Stop));
     assert_eq!(choice(&leader, Some(pi(2))), Ok(card(3)));
-}
-
-#[test]
-fn apps_need_up_to_date_controllers() {
-    let mut leader = Leader::with_shop();
-    let action = Action::from(leader.put("broker", outline(64), card(2)));
-    assert_eq!(
-        (
-            controllers_without(&leader.state, &action).len(),
-            leader.warnings()
-        ),
-        (0, String::new())
-    );
-    for number in [1, 3] {
-        let facts = Box::new(NodeFacts {
-            version: "0.6.0".to_owned(),
-            ..facts(number)
-        });
-        leader.does(NodeAction::UpdateFacts {
-            id: pi(number),
-            facts,
-        });
-    }
-    assert_eq!(controllers_without(&leader.state, &action), ["pi-1"]);
-    assert_contains(leader.warnings(), "Update pi-1, pi-3.");
 }
 
 fn publishing(published: u16, protocol: Protocol) -> Outline {

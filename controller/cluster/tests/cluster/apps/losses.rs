@@ -94,23 +94,9 @@ fn incomplete_move_keeps_its_source_and_the_standby_copy() {
 }
 
 #[test]
-fn copy_may_be_incomplete_only_if_every_controller_would_notice() {
-    for (version, allows_losses) in [("0.9.0", false), ("0.10.0", true)] {
-        let mut leader = Leader::with_shop();
-        leader.does(cluster::NodeAction::AdmitNode {
-            id: pi(4),
-            facts: Box::new(api::NodeFacts {
-                version: version.to_owned(),
-                ..facts(4)
-            }),
-            controller: true,
-            awaited: false,
-        });
-        leader.change(AppChange::Move(card(3)));
-        let new = copy_until_it_arrives(&mut leader);
-        assert_eq!(
-            orders(&leader.state, pi(3)).copies[&new].allows_losses,
-            allows_losses
-        );
-    }
+fn copy_for_a_move_may_be_incomplete() {
+    let mut leader = Leader::with_shop();
+    leader.change(AppChange::Move(card(3)));
+    let new = copy_until_it_arrives(&mut leader);
+    assert!(orders(&leader.state, pi(3)).copies[&new].allows_losses);
 }

@@ -178,13 +178,4 @@ fn extra_name_belongs_to_one_app_and_needs_every_pi_updated() {
         1
     );
     assert_eq!(both, naming(None, &["b.lan"]));
-
-    let version = "0.8.0".to_owned();
-    leader.admit(4, NodeFacts { version, ..facts(4) }, 4000);
-    assert_contains(leader.warnings(), "update pi-4");
-    assert_contains(
-        check(&leader, &naming(Some(80), &["b.lan"])).unwrap_err(),
-        "update pi-4",
-    );
-    assert!(check(&leader, &NameSettings::default()).unwrap().is_empty());
 }

@@ -1,17 +1,10 @@
 //! The network rights that an admin grants.
 
-use api::{
-    NodeFacts,
-    apps::{
-        rights::{Grant, NetworkRight},
-        sync::Task,
-    },
+use api::apps::{
+    rights::{Grant, NetworkRight},
+    sync::Task,
 };
-use cluster::{
-    Action,
-    apps::{AppChange, Outline, orders::orders, rights, view},
-    state::versions::Release,
-};
+use cluster::apps::{AppChange, Outline, orders::orders, rights, view};
 
 use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
@@ -29,7 +22,6 @@ fn deploy(leader: &mut Leader, name: &str, right: NetworkRight) {
         },
         card(2),
     );
-    assert_eq!(Action::from(put.clone()).envelope_release(), Release::V0_10);
     leader.does(put);
     leader.settle();
 }
@@ -69,20 +61,6 @@ fn app_runs_only_while_it_has_the_right_that_it_needs() {
     deploy(&mut leader, "shop", NetworkRight::Tunnel);
     leader.change(AppChange::Grant(None));
     assert_eq!(leader.tasks(3), [Task::Keep]);
-
-    leader.admit(
-        4,
-        NodeFacts {
-            version: "0.9.0".to_owned(),
-            ..facts(4)
-        },
-        4000,
-    );
-    let nodes = leader.nodes();
-    assert_contains(
-        nodes.check(nodes.needs(leader.shop()), &card(4)).unwrap_err(),
-        "updated",
-    );
 }
 
 #[test]

@@ -5,14 +5,13 @@ mod copies;
 use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
-    Generation, NodeFacts, Timestamp,
+    Generation, Timestamp,
     apps::sync::{CopyPhase, CopyReport, Order, Report, ServicePhase, ServiceReport, Task, VolumeUsage},
-    encoding::versioned::Versioned as _,
     functions::images::{ImageFacts, ImageSource, ImageVariant},
     message,
 };
 use cluster::{
-    Action, AppAction, LeaderMemory,
+    AppAction, LeaderMemory,
     apps::{
         AppChange, Fate, Step,
         copies::{space, thinning::Ages},
@@ -26,7 +25,6 @@ use cluster::{
     functions::images::used,
     nodes::NodePhase,
     sealed::Sealed,
-    state::versions::controllers_without,
 };
 
 use super::{Leader, card, facts, harness::assert_contains, outline, pi};
@@ -546,31 +544,6 @@ fn image_changes_for_other_platforms_are_ignored() {
         renamed.outline.services.insert("database".to_owned(), service);
         assert_eq!(changes(&renamed).len(), count);
     }
-}
-
-#[test]
-fn app_updates_need_version_0_8_on_controllers_and_nodes() {
-    let mut world = World::new(4000);
-    let begin = Action::from(world.begin_action("2", Copying::Required));
-    assert_eq!(world.leader.state.version(), 6);
-    world.update("2");
-    assert_eq!(world.leader.state.version(), 7);
-
-    let mut old = Leader::new();
-    old.admit(
-        1,
-        NodeFacts {
-            version: "0.7.0".to_owned(),
-            ..facts(1)
-        },
-        4000,
-    );
-    old.does(old.put("shop", outline(64), card(1)));
-    assert_eq!(controllers_without(&old.state, &begin), ["pi-1"]);
-    assert_contains(
-        plan::check_version(&old.state, old.shop()).unwrap_err(),
-        "pi-1 needs Bramble 0.8",
-    );
 }
 
 #[test]

@@ -186,7 +186,7 @@ fn copy_survives_a_tag_that_is_reverted_after_14_days() {
 }
 
 #[test]
-fn copy_that_0_8_would_set_aside_never_expires() {
+fn copy_that_is_set_aside_never_expires() {
     let mut world = World::after(&["2"]);
     world.wait(13);
     world.leader.change(AppChange::Stop);
@@ -381,14 +381,21 @@ fn update_fails_if_a_long_running_service_exits_with_0() {
 }
 
 #[test]
-fn copies_made_beside_0_8_controllers_are_never_thinned_out() {
+fn copies_without_labels_are_never_thinned_out() {
     let mut world = World::new(4000);
     for version in ["2", "3", "4"] {
-        world.install(version);
+        let mut action = world.begin_action(version, Copying::Required);
+        if let AppAction::ChangeApp {
+            change: AppChange::Update(Update::Begin { retention, .. }),
+            ..
+        } = &mut action
+        {
+            *retention = Retention::SetAside;
+        }
+        world.leader.does(action);
+        world.settle();
     }
-    assert_eq!(world.leader.state.version(), 7);
     world.leader.does(AppAction::LabelCopies);
-    assert_eq!(world.leader.state.version(), 8);
     world.install("5");
     world.wait(100);
     assert_eq!(world.kept(), ["4", "2", "1"]);
