@@ -29,20 +29,19 @@ export function handlerStyle({ name, namespace }, runtime, locked) {
   const select = /** @type {HTMLSelectElement} */ ($("style"));
   select.replaceChildren(
     h("option", { value: "bramble" }, t("code.style_bramble")),
-    h("option", { value: "" }, t("code.style_plain")),
     ...(TEMPLATES[runtime] ?? []).map((value) => h("option", { value }, t("code.style_template", { template: value }))));
   select.disabled = locked;
 
   async function load() {
-    select.value = (await get(path)).envVars?.handler_template ?? "";
+    select.value = (await get(path)).envVars?.handler_template || "bramble";
     $("style-field")?.removeAttribute("hidden");
   }
 
   /** @param {string} value */
   async function redeploy(value) {
     const before = await get(path);
-    if ((before.envVars?.handler_template ?? "") === value) return;
-    await send("PATCH", path, { envVars: { handler_template: value || null } });
+    if ((before.envVars?.handler_template || "bramble") === value) return;
+    await send("PATCH", path, { envVars: { handler_template: value } });
     // The old replicas serve calls until they are replaced.
     /** @type {(placement: { replica: string, phase: string }) => boolean} */
     const isOld = ({ replica, phase }) => phase === "ready" && before.placements.some((/** @type {{ replica: string }} */ old) => old.replica === replica);
@@ -79,15 +78,7 @@ export function handlerStyle({ name, namespace }, runtime, locked) {
       const start = String.fromCharCode(...new Uint8Array(await body.slice(0, 512).arrayBuffer()));
       const isPicture = PICTURE.test(start);
       if (!response.ok || !isUntyped || !(isPicture || PAGE.test(start))) return null;
-      await pending;
-      const element = h("p", { id: "untyped", class: "line untyped" }, isPicture ? t("code.looks_like_picture") : t("code.looks_like_page"), " ");
-      const detect = () => {
-        change("bramble");
-        $("send")?.focus();
-        element.remove();
-      };
-      if (!locked) element.append(select.value ? t("code.set_type") : h("button", { type: "button", "data-changes": true, onclick: detect }, t("code.detect")));
-      return element;
+      return h("p", { id: "untyped", class: "line untyped" }, isPicture ? t("code.looks_like_picture") : t("code.looks_like_page"), !locked && ` ${t("code.set_type")}`);
     },
   };
 }

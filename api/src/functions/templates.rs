@@ -10,11 +10,11 @@ use crate::{Message, ToMessage, functions::source::Runtime, message};
 /// The environment variable that selects the conventions for calling a handler and sending its result.
 pub const HANDLER_TEMPLATE: &str = "handler_template";
 
-/// The value of [`HANDLER_TEMPLATE`] for new functions.
+/// The default value of [`HANDLER_TEMPLATE`]. New functions set it, because the previous release has another default.
 pub const OWN_CONVENTIONS: &str = "bramble";
 
-/// The name of the environment variable that selects how `bramble.map` copies values, paired with the setting that new
-/// functions get.
+/// The variable that makes `bramble.map` exact on a Pi with the previous release, and its only valid value. New functions
+/// set it, so that they behave the same on every Pi during an update.
 pub const EXACT_MAP_MODE: (&str, &str) = ("map_mode", "exact");
 
 /// A template.

@@ -12,7 +12,7 @@ use api::{
     FunctionSpec, Timestamp,
     functions::{
         source::{Runtime, Source},
-        templates::{HANDLER_TEMPLATE, TEMPLATES},
+        templates::{HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
     },
 };
 use cluster::State;
@@ -122,7 +122,9 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
     if source.is_some() {
         // Without this variable, the stack file's `lang` would select handler conventions that the function was not
         // written for.
-        environment.entry(HANDLER_TEMPLATE.to_owned()).or_default();
+        environment
+            .entry(HANDLER_TEMPLATE.to_owned())
+            .or_insert_with(|| OWN_CONVENTIONS.to_owned());
     }
     add("environment", json!(environment));
     add("labels", json!(spec.labels));
@@ -244,7 +246,7 @@ mod tests {
         assert!(stack.starts_with("# Zoë\nversion: 1.0\n"), "{stack}");
         for line in [
             "  dice:\n    lang: \"python3-http\"\n    handler: \"./dice\"\n    image: \"dice:latest\"\n",
-            "    environment: {\"PRICE\":\"5$$ \\\\\"each\\\\\"\",\"handler_template\":\"\"}\n",
+            "    environment: {\"PRICE\":\"5$$ \\\\\"each\\\\\"\",\"handler_template\":\"bramble\"}\n",
             "  cows:\n    skip_build: true\n    image: \"bramble/cows:latest\"\n",
         ] {
             assert!(stack.contains(line), "{line} in {stack}");

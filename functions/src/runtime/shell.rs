@@ -221,17 +221,13 @@ fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) 
     // A script that hit the output limit was killed by the closed pipe, so ignore its exit status.
     if read? == MAX_OUTPUT_BYTES || status.success() && !explain::is_bash_condition(&error) {
         let output = output.take();
-        let kind = if template.is_empty() {
-            page_or_text(&output)
-        } else {
-            detect_content_type(&output)
-        };
+        let kind = detect_content_type(&output);
         return Ok((format!("200\ncontent-type: {kind}"), output));
     }
     Ok(explain::failed(&script, &status.to_string(), &error))
 }
 
-/// Returns the content type of a script's output if `handler_template` is not set.
+/// Tells a whole page from plain text.
 fn page_or_text(output: &[u8]) -> &'static str {
     let start = output.trim_ascii_start();
     let is_page = ["<!doctype html", "<html"].iter().any(|prefix| {

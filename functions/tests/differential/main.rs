@@ -1,4 +1,4 @@
-//! Compares Bramble's runtimes with OpenFaaS's templates, and with their own earlier behaviour. See README.md.
+//! Compares Bramble's runtimes with OpenFaaS's templates. See README.md.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
@@ -16,9 +16,9 @@ mod support;
 mod table;
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use std::{env, fs};
 
 use serde_json::json;
 use tempfile::TempDir;
@@ -39,7 +39,7 @@ fn responses_match_the_openfaas_templates() {
     let (programs, frameworks) = (Programs::find(), Frameworks::find());
     let mut comparison = Comparison::new("expected/differences.toml");
     for function in table::functions() {
-        let actual = run(&programs, &function, Some(&function.template));
+        let actual = run(&programs, &function);
         let reference = frameworks.run(&function);
         let is_classic = matches!(function.template.as_str(), "python3" | "node");
         for ((case, mut actual), reference) in function.cases.iter().zip(actual).zip(reference) {
@@ -58,40 +58,8 @@ fn responses_match_the_openfaas_templates() {
     comparison.finish();
 }
 
-#[test]
-fn responses_without_a_template_match_the_recorded_release() {
-    const RECORDED: &str = "expected/release.toml";
-    let programs = Programs::find();
-    let mut results = Vec::new();
-    for function in table::functions() {
-        let outcomes = run(&programs, &function, None);
-        results.extend(function.cases.into_iter().map(|case| case.name).zip(outcomes));
-    }
-    if env::var_os("RECORD_RELEASE").is_some() {
-        let mut text =
-            "# Recorded from programs that predate `handler_template`. See ../README.md.\n".to_owned();
-        for (name, outcome) in results.iter().filter(|(_, outcome)| outcome.status != 500) {
-            text += &table::line(name, &outcome.to_string());
-        }
-        return fs::write(table::path(RECORDED), text).unwrap();
-    }
-    let mut recorded: Results = table::read(RECORDED);
-    let mut comparison = Comparison::new("expected/corrections.toml");
-    for (name, outcome) in results {
-        if let Some(expected) = recorded.remove(&name) {
-            comparison.check(&name, &outcome.to_string(), &expected);
-        }
-    }
-    comparison.finish();
-    recorded.retain(|name, _| table::is_selected(name));
-    assert!(
-        recorded.is_empty(),
-        "recorded cases are missing from the table: {recorded:#?}"
-    );
-}
-
 /// Returns Bramble's response to each case of `function`.
-fn run(programs: &Programs, function: &Function, template: Option<&str>) -> Vec<Outcome> {
+fn run(programs: &Programs, function: &Function) -> Vec<Outcome> {
     let folder = TempDir::new().unwrap();
     write_files(&folder.path().join("1"), function);
     fs::write(folder.path().join("current"), "1").unwrap();
@@ -103,15 +71,13 @@ fn run(programs: &Programs, function: &Function, template: Option<&str>) -> Vec<
         ("TMPDIR", home),
         ("bramble_metrics_port", "0"),
         ("exec_timeout", "60s"),
+        ("handler_template", function.template.as_str()),
     ];
     let variables = function
         .env
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
-    for (name, value) in variables
-        .chain(settings)
-        .chain(template.map(|name| ("handler_template", name)))
-    {
+    for (name, value) in variables.chain(settings) {
         image["env"][name] = json!(value);
     }
     let running = programs.start(&image);

@@ -10,7 +10,8 @@ const hooks = require("./node/hooks.js");
 const host = require("./node/host.js");
 const pending = require("./node/pending.js");
 
-const { handler_template: template = "", RAW_BODY, content_type: contentType } = Object.fromEntries(host.environment);
+const { handler_template, RAW_BODY, content_type: contentType } = Object.fromEntries(host.environment);
+const template = handler_template || "bramble";
 const settings = { template, isExpress: template === "node22", isRaw: RAW_BODY === "true", contentType };
 
 const mistake = (id, values) => new (require("./calls/mistake.js").Mistake)(id, values);
@@ -53,7 +54,7 @@ function inspect() {
 
 /** Loads a handler, and then runs `next`. Returns a promise if the file uses `await` outside a function. */
 function load(next = () => {}) {
-  if (!["", "bramble", "node22", "node"].includes(template)) throw mistake("template", { value: template });
+  if (!["bramble", "node22", "node"].includes(template)) throw mistake("template", { value: template });
   kind ??= inspect();
   if (kind !== "handler" || loaded) return next();
   let module;

@@ -1,4 +1,4 @@
-//! Regression tests for handlers that used to give wrong results. Only the classic handlers need `handler_template`.
+//! Regression tests for handlers from bug reports. Only the classic handlers need `handler_template`.
 
 use super::{UserFunction, outcome};
 

@@ -76,9 +76,9 @@ fn log_lines_are_tagged_only_if_the_run_id_is_valid() {
 }
 
 #[test]
-fn handler_template_selects_content_type_detection() {
+fn handler_template_is_bramble_or_empty() {
     for (template, status, content_type) in [
-        ("", 200, "text/plain"),
+        ("", 200, "text/html"),
         ("bramble", 200, "text/html"),
         ("node", 500, "text/plain"),
     ] {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{code::run, visit::Visit};
+use super::visit::Visit;
 
 /// Deploys `code` as the Python function `name`, and opens it in the editor.
 fn open(visit: &Visit, name: &str, code: &str) {
@@ -45,20 +45,14 @@ fn html_preview_supports_styles_scripts_and_forms(visit: &Visit) {
     let browser = &visit.browser;
     open(visit, "form", FORM);
 
-    // The function was deployed without `handler_template`, so its HTML is shown as plain text until the user sets that
-    // variable.
-    run(visit, "<h1>call 1");
-    browser.click("#untyped button");
     browser.wait(
-        "the new style",
-        "document.querySelector('#notices').textContent.includes('has been changed')",
+        "the default style",
+        "document.querySelector('#style').value === 'bramble'",
     );
-    assert_eq!(browser.field_value("#style"), "bramble");
-    assert_eq!(visit.function("form")["envVars"]["handler_template"], "bramble");
 
     browser.fill("#body", "anything");
     visit.invoke();
-    wait_for_report(visit, "call 2: POST nothing in rgb(1, 2, 3)");
+    wait_for_report(visit, "call 1: POST nothing in rgb(1, 2, 3)");
     browser.wait(
         "the author",
         "document.querySelector('#answer .author').textContent === 'Page by admin (function form)'",
@@ -70,12 +64,22 @@ fn html_preview_supports_styles_scripts_and_forms(visit: &Visit) {
     assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#answer iframe");
-    wait_for_report(visit, "call 3: POST Möwe in rgb(1, 2, 3)");
+    wait_for_report(visit, "call 2: POST Möwe in rgb(1, 2, 3)");
     browser.wait(
         "the output of the form's call",
-        "document.querySelector('#printed pre')?.textContent === 'call 3: POST Möwe\\n'",
+        "document.querySelector('#printed pre')?.textContent === 'call 2: POST Möwe\\n'",
     );
     assert_eq!(browser.field_value("#body"), "anything");
+
+    browser.choose("#style", "Compatible with python3-http");
+    browser.wait(
+        "the new style",
+        "document.querySelector('#notices').textContent.includes('has been changed')",
+    );
+    assert_eq!(
+        visit.function("form")["envVars"]["handler_template"],
+        "python3-http"
+    );
     visit.assert_no_errors("the preview", &[]);
 }
 

@@ -6,7 +6,7 @@ use std::fs;
 use api::functions::{
     openfaas::{FunctionDeployment, FunctionStatus},
     source::Runtime,
-    templates::{self, HANDLER_TEMPLATE},
+    templates::{self, HANDLER_TEMPLATE, OWN_CONVENTIONS},
 };
 
 use crate::{
@@ -72,15 +72,13 @@ pub(super) async fn report_change(api: &Api, deployment: &FunctionDeployment, ou
 }
 
 fn notice(old: &str, new: &str) -> Option<String> {
-    let change = match new {
-        _ if new == old => return None,
-        "" => format!("no longer sets {HANDLER_TEMPLATE}"),
-        _ => format!("follows the conventions of the template {new}"),
-    };
-    Some(format!(
-        "this deployment {change}, so some responses may change. To keep the previous behaviour, add \
-         `--env {HANDLER_TEMPLATE}={old}`, or set that variable in the stack file."
-    ))
+    let [old, new] = [old, new].map(|value| if value.is_empty() { OWN_CONVENTIONS } else { value });
+    (old != new).then(|| {
+        format!(
+            "this deployment follows the conventions of the template {new}, so some responses may change. To keep \
+             the previous behaviour, add `--env {HANDLER_TEMPLATE}={old}`, or set that variable in the stack file."
+        )
+    })
 }
 
 #[cfg(test)]
@@ -89,13 +87,15 @@ mod tests {
 
     #[test]
     fn template_change_notice_explains_how_to_revert() {
-        assert_eq!((notice("", ""), notice("node", "node")), (None, None));
+        for (old, new) in [("node", "node"), ("", "bramble"), ("bramble", "")] {
+            assert_eq!(notice(old, new), None);
+        }
         let selected = notice("", "python3").unwrap();
         assert!(
-            selected.contains("template python3") && selected.contains("`--env handler_template=`"),
+            selected.contains("template python3") && selected.contains("`--env handler_template=bramble`"),
             "{selected}"
         );
-        let removed = notice("bramble", "").unwrap();
-        assert!(removed.contains("`--env handler_template=bramble`"), "{removed}");
+        let removed = notice("node", "").unwrap();
+        assert!(removed.contains("`--env handler_template=node`"), "{removed}");
     }
 }

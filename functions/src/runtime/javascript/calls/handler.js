@@ -41,12 +41,12 @@ class Context {
  * Responds to a failure that the handler has reported instead of throwing it.
  * @param {Call} call @param {unknown} reason @param {Settings} settings
  */
-function refuse(call, reason, { isExpress }) {
+function refuse(call, reason, { isExpress, template }) {
   const status = Number(call.status()) === 200 ? 500 : call.status();
   if (reason instanceof Error && !isExpress) return call.fail(reason, status);
   call.report(reason);
   const text = reason instanceof Error ? String(reason) : require("./failures.js").shown(reason);
-  const reply = replyOf(isExpress ? text : `${text}\n`, { statusCode: status, headerValues: isExpress ? {} : { "content-type": TEXT } }, isExpress ? "node22" : "");
+  const reply = replyOf(isExpress ? text : `${text}\n`, { statusCode: status, headerValues: isExpress ? {} : { "content-type": TEXT } }, template);
   // The handler has chosen the words of any other reason.
   call.respond(reason instanceof Error ? { ...reply, headers: [...reply.headers, require("./failures.js").FAILED] } : reply);
 }

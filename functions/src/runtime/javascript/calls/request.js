@@ -124,7 +124,7 @@ function bodyOf(content, type, isExpress) {
     if (essence.startsWith("text/")) return decoded(content, type);
     if (/[/+]json$/.test(essence)) return content === "" ? {} : jsonOf(decoded(content, type), type);
   }
-  if (typeof content !== "string") return require("../node/legacy.js").legacyBuffer(bufferOf(content));
+  if (typeof content !== "string") return bufferOf(content);
   if (isExpress || content === "") return content;
   if (type.includes("x-www-form-urlencoded") && content.includes("=")) return fieldsOf(content);
   return type.includes("json") ? jsonOf(content, type) : content;

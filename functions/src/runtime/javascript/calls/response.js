@@ -45,7 +45,7 @@ function contentOf(value) {
 
 /** Returns the content type of a string or bytes. @param {string | Uint8Array} content @param {string} template */
 function typeOf(content, template) {
-  const found = template ? detected(content) : undefined;
+  const found = detected(content);
   if (typeof content !== "string") return found && (template !== "node22" || found !== HTML) ? found : BYTES;
   return found ?? (template === "node22" || /^\s*<(!doctype )?html/iy.test(content) ? HTML : TEXT);
 }
@@ -84,9 +84,7 @@ const isType = (header) => header[0].toLowerCase() === "content-type";
 function replyOf(value, { statusCode, headerValues }, template) {
   const isExpress = template === "node22";
   const isScalar = isExpress && (typeof value === "number" || typeof value === "boolean");
-  // Version 0.6 sent other typed arrays, such as a `Float32Array`, as JSON.
-  const isNumbers = !template && ArrayBuffer.isView(value) && !(value instanceof Uint8Array);
-  const { 0: content, 1: isJson } = isScalar || isNumbers ? [JSON.stringify(value), true] : contentOf(value);
+  const { 0: content, 1: isJson } = isScalar ? [JSON.stringify(value), true] : contentOf(value);
   const headers = headersOf(headerValues, isExpress);
   if (isExpress && [204, 205, 304].includes(Number(statusCode))) {
     return { status: statusCode, headers: headers.filter((header) => !isType(header)), content: "" };

@@ -128,7 +128,7 @@ function readFile(path, options) {
   const content = path === 0 || path === "/dev/stdin" ? hooks.input() : attempt("open", path, host.files.read);
   if (/^utf-?8$/i.test(encoding)) return asText(content);
   const buffer = require("./buffer.js").Buffer.from(content);
-  return encoding && encoding !== "buffer" ? buffer.toString(encoding) : require("./legacy.js").legacyBuffer(buffer);
+  return encoding && encoding !== "buffer" ? buffer.toString(encoding) : buffer;
 }
 
 /** @param {Path} path @param {unknown} data @param {string | Options} [options] */

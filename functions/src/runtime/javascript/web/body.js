@@ -89,7 +89,7 @@ class Body {
     return this.#as((bytes) => JSON.parse(asText(bytes).replace(/^\uFEFF/, "")));
   }
   bytes() {
-    return this.#as((bytes) => require("../node/legacy.js").legacyArray(bytes.slice()));
+    return this.#as((bytes) => bytes.slice());
   }
   arrayBuffer() {
     return this.#as((bytes) => bytes.slice().buffer);

@@ -44,7 +44,7 @@ class TextEncoder {
     return "utf-8";
   }
   encode(text = "") {
-    return require("../node/legacy.js").legacyArray(host.encode(asText(String(text))));
+    return host.encode(asText(String(text)));
   }
   /** @param {string} text @param {Uint8Array} target */
   encodeInto(text, target) {

@@ -123,7 +123,7 @@ def configure(code: str) -> None:
     """Reads the settings of the function in the folder `code`, which is empty in a parent interpreter."""
     global folder, first_entry, initial_environment, packages, template, like_flask, like_openfaas
     folder, initial_environment = code + "/", dict(posix.environ)
-    template = setting("handler_template")
+    template = setting("handler_template") or "bramble"
     like_flask = template in ("python3-http", "python3-flask")
     like_openfaas = like_flask or template == "python3"
     packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]

@@ -5,8 +5,6 @@ import io
 import posix
 import sys
 
-from _bramble import template
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -117,13 +115,13 @@ class Stream(io.RawIOBase):
 
 
 class Environment(dict[bytes, bytes]):
-    """The contents of `os.environ`. The current call's variables are listed only if a template is selected."""
+    """The contents of `os.environ`, including the current call's variables."""
 
     def __missing__(self, name: bytes) -> bytes:
         return (current.get().variables() if name.startswith(b"Http_") else {})[name]
 
     def __iter__(self) -> "Iterator[bytes]":
-        return iter(dict.fromkeys([*self.keys(), *(current.get().variables() if template else ())]))
+        return iter(dict.fromkeys([*self.keys(), *current.get().variables()]))
 
     def __len__(self) -> int:
         return sum(1 for _ in self)

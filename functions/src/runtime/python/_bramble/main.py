@@ -23,7 +23,7 @@ def read() -> bytes:
 
 
 def compile_file() -> "CodeType":
-    if template not in ("", "bramble") and not like_openfaas:
+    if template != "bramble" and not like_openfaas:
         raise Mistake("unknown-template", value=template)
     return compile(read(), FILE, "exec", dont_inherit=True)
 

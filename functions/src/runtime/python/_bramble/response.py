@@ -135,7 +135,7 @@ def joined(pieces: "Any") -> bytes:
 
 
 def typed(body: bytes, default: str) -> tuple[str, bytes]:
-    if template and (body[:4096].lstrip().startswith(MEDIA_STARTS) or body[4:8] == b"ftyp"):
+    if body[:4096].lstrip().startswith(MEDIA_STARTS) or body[4:8] == b"ftyp":
         from _bramble.media import detect
 
         if found := detect(body):

@@ -65,7 +65,7 @@ fn request_body_parsing_depends_on_the_template() {
         (
             "text/plain; charset=iso-8859-1",
             b"\xfc",
-            [r#"{"0":252}"#, r#""ü""#],
+            [r#"{"type":"Buffer","data":[252]}"#, r#""ü""#],
         ),
     ] {
         for (function, expected) in functions.iter().zip(expected) {
@@ -124,30 +124,29 @@ fn content_type_detection_depends_on_the_template() {
     let handler = "module.exports = async (event, context) => eval(event.body)";
     let functions = [
         UserFunction::javascript(handler),
-        with_template("bramble", handler),
         with_template("node22", handler),
     ];
     let script = UserFunction::javascript("process.stdout.write(eval(input()))");
     let png = "Buffer.from('89504e470d0a1a0a', 'hex')";
     let typed = "context.headers({ 'Content-Type': 'a/b' }); Buffer.from('<svg/>')";
     for (code, expected) in [
-        ("'<h1>Hi</h1>'", [TEXT, HTML, HTML]),
-        ("'<!DOCTYPE html>'", [HTML, HTML, HTML]),
-        ("'<3 and <b>'", [TEXT, TEXT, HTML]),
-        ("'<note>XML</note>'", [TEXT, TEXT, HTML]),
+        ("'<h1>Hi</h1>'", [HTML, HTML]),
+        ("'<!DOCTYPE html>'", [HTML, HTML]),
+        ("'<3 and <b>'", [TEXT, HTML]),
+        ("'<note>XML</note>'", [TEXT, HTML]),
         (
             "'<?xml version=\"1.0\"?> <!-- a --><svg xmlns=\"x\"></svg> '",
-            [TEXT, SVG, SVG],
+            [SVG, SVG],
         ),
-        (png, [BYTES, "image/png", "image/png"]),
-        ("Buffer.from([255, 0])", [BYTES, BYTES, BYTES]),
-        (typed, ["a/b", "a/b", "a/b"]),
+        (png, ["image/png", "image/png"]),
+        ("Buffer.from([255, 0])", [BYTES, BYTES]),
+        (typed, ["a/b", "a/b"]),
     ] {
         let content_type = |function: &UserFunction| {
             function.running.post("", code.as_bytes()).headers["content-type"].clone()
         };
         assert_eq!(functions.each_ref().map(content_type), expected, "{code}");
-        assert!(code == typed || content_type(&script) == expected[1], "{code}");
+        assert!(code == typed || content_type(&script) == expected[0], "{code}");
     }
 }
 
@@ -251,19 +250,19 @@ fn second_parameter_is_the_context_unless_used_as_a_callback() {
 }
 
 #[test]
-fn byte_arrays_keep_legacy_behaviour_without_a_template() {
+fn byte_arrays_behave_as_in_node_js() {
     let handler = r#"module.exports = async (event) => event.method === "GET" ? Int8Array.of(65) : [
   event.body.slice().reverse() && event.body[0],
   require("fs").readFileSync("handler.js").subarray(0, 1),
   `${new TextEncoder().encode("A")} ${await new Response("B").bytes()}`,
 ];"#;
-    for (template, methods, numbers) in [
-        ("", r#"[255,{"0":109},"A B"]"#, r#"{"0":65}"#),
-        ("bramble", r#"[1,{"type":"Buffer","data":[109]},"65 66"]"#, "A"),
-    ] {
+    for template in ["", "bramble"] {
         let function = with_template(template, handler);
-        assert_eq!(post(&function, BYTES, b"\xff\x01"), methods);
-        assert_eq!(function.running.get("").text(), numbers);
+        assert_eq!(
+            post(&function, BYTES, b"\xff\x01"),
+            r#"[1,{"type":"Buffer","data":[109]},"65 66"]"#
+        );
+        assert_eq!(function.running.get("").text(), "A");
     }
 }
 

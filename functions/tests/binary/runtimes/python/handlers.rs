@@ -51,22 +51,26 @@ fn return_values_are_converted_to_responses() {
 }
 
 #[test]
-fn content_type_detection_depends_on_the_template() {
-    let (mut plain, mut detecting) = (Runtime::new(EVAL_HANDLER), with_template("bramble", EVAL_HANDLER));
-    let bytes = "application/octet-stream";
-    for (result, default_type, detected_type) in [
-        ("'<h1>Hi</h1>'", TEXT, HTML),
-        ("'<!DOCTYPE html><p>'", HTML, HTML),
-        ("'<?xml version=\"1.0\"?><!-- a --><svg></svg>'", TEXT, SVG),
-        ("'<svg></svg><p>A caption</p>'", TEXT, HTML),
-        ("'<?xml version=\"1.0\"?><title>a</title>'", TEXT, TEXT),
-        ("'<Ada> hello'", TEXT, TEXT),
-        (r"b'\x89PNG\r\n\x1a\n'", bytes, "image/png"),
-        (r"b'\xff\xd8\xff'", bytes, "image/jpeg"),
-        ("b'GIF89a'", bytes, "image/gif"),
+fn pictures_and_pages_are_detected_with_or_without_the_default_template() {
+    let mut functions = [
+        Runtime::new(EVAL_HANDLER),
+        with_template("", EVAL_HANDLER),
+        with_template("bramble", EVAL_HANDLER),
+    ];
+    for (result, expected) in [
+        ("'<h1>Hi</h1>'", HTML),
+        ("'<!DOCTYPE html><p>'", HTML),
+        ("'<?xml version=\"1.0\"?><!-- a --><svg></svg>'", SVG),
+        ("'<svg></svg><p>A caption</p>'", HTML),
+        ("'<?xml version=\"1.0\"?><title>a</title>'", TEXT),
+        ("'<Ada> hello'", TEXT),
+        (r"b'\x89PNG\r\n\x1a\n'", "image/png"),
+        (r"b'\xff\xd8\xff'", "image/jpeg"),
+        ("b'GIF89a'", "image/gif"),
     ] {
-        assert_eq!(plain.post(result).summary().1, default_type, "{result}");
-        assert_eq!(detecting.post(result).summary().1, detected_type, "{result}");
+        for function in &mut functions {
+            assert_eq!(function.post(result).summary().1, expected, "{result}");
+        }
     }
 }
 

@@ -8,7 +8,7 @@ import posix
 import sys
 
 import _bramble
-from _bramble import calls
+from _bramble import calls  # noqa: F401 - Every fork needs it.
 from _bramble.parent import conflicts, hidden, recorder
 
 with recorder.Recording():
@@ -148,7 +148,7 @@ def enter(folder: str, variables: dict[bytes, bytes]) -> None:
     if not is_suitable:
         os.execvpe("functions", ["functions", "runtime", "python", folder], variables)
     _bramble.configure(folder)
-    vars(calls)["template"], vars(writes)["folder"] = _bramble.template, _bramble.folder
+    vars(writes)["folder"] = _bramble.folder
     hidden.offer()
 
 
