@@ -15,7 +15,7 @@ use crate::{
         autopilot::{ControllerCandidate, ControllerPreference, EligibilityTimers, Membership},
         power::{BOOT_GRACE_PERIOD, has_successor},
     },
-    state::{State, versions::Release},
+    state::State,
     time::Moment,
     updates,
 };
@@ -91,10 +91,7 @@ fn candidate(
         fsync_p50: fsync(|card| card.write_p50_us),
         fsync_p99: fsync(|card| card.write_p99_us),
         preference: node.preference,
-        // Do not retry a failed controller that runs a version before 0.6, because it would still be unable to read the
-        // log.
-        set_aside: timers.is_set_aside(id, now)
-            || timers.has_failed(id) && Release::of(&node.facts.version) < Release::V0_6,
+        set_aside: timers.is_set_aside(id, now),
         returned: timers.has_just_returned(id, now) || vitals.is_none(),
         is_failing: vitals.is_some_and(|vitals| {
             vitals

@@ -49,10 +49,7 @@ use crate::{
         sleep::IdleTracker,
         workers::Workers,
     },
-    state::{
-        State,
-        versions::{Release, controllers_before},
-    },
+    state::State,
     time::Moment,
 };
 use workload::Workload;
@@ -242,7 +239,7 @@ impl LeaderMemory {
             occupancy: occupancy(state, &records.collect()),
             nodes_booting: self.is_newly_elected(now),
             workers: self.workers(),
-            memory: self.reports.for_plan(state),
+            memory: self.reports.for_plan(),
             peaks: self.reports.peaks.clone(),
             is_quick: !is_due || self.checked == Some(state.revision()),
         };
@@ -563,16 +560,14 @@ fn with_preconditions(state: &State, action: Action) -> Action {
         return action;
     };
     match state.function(&name) {
-        Some(function) if controllers_before(state, Release::V0_6).is_empty() => {
-            Action::Placement(PlacementAction::Rescale {
-                relies_on: FunctionPrecondition::of(function),
-                scaled_by_load: function.scaled_by_load,
-                name,
-                replicas,
-                reason,
-            })
-        }
-        _ => Action::Placement(PlacementAction::ScaleFunction {
+        Some(function) => Action::Placement(PlacementAction::Rescale {
+            relies_on: FunctionPrecondition::of(function),
+            scaled_by_load: function.scaled_by_load,
+            name,
+            replicas,
+            reason,
+        }),
+        None => Action::Placement(PlacementAction::ScaleFunction {
             name,
             replicas,
             reason,

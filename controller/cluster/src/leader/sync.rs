@@ -30,12 +30,7 @@ use crate::{
         PhaseChange, Replica,
         routes::{route_changes, routes},
     },
-    protection,
-    state::{
-        State,
-        action::Action,
-        versions::{Release, controllers_before},
-    },
+    state::{State, action::Action},
     time::Moment,
     updates,
 };
@@ -150,8 +145,8 @@ fn change(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> O
         None => (Phase::Starting, Message::default(), replica.restarts),
     };
     let limit_s = report.and_then(|report| report.limit_s);
-    // A replica may be reported as ready before its node has seen its image. Older controllers would not update the route.
-    let has_new_limit = limit_s > replica.limit_s && controllers_before(state, Release::V0_10).is_empty();
+    // A replica may be reported as ready before its node has seen its image.
+    let has_new_limit = limit_s > replica.limit_s;
     ((phase, restarts) != (replica.phase, replica.restarts) || has_new_limit).then(|| PhaseChange {
         limit_s,
         ..PhaseChange::new(phase, reason, restarts)
@@ -226,7 +221,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         .routes
         .filter(|_| rerouted && request.accepts_route_changes);
     let route_changes = known.and_then(|known| route_changes(state, known));
-    let mut orders = Orders {
+    Some(Orders {
         generation,
         desired: is_outdated.then(|| desired(state, from)),
         routes: (rerouted && route_changes.is_none()).then(|| routes(state)),
@@ -255,9 +250,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
             .and_then(|node| order(node, request)),
         name: state.node(from).map(|node| node.facts.name.clone()),
         update: updates::order(state, from),
-    };
-    protection::withhold(state, &request.facts, &mut orders);
-    Some(orders)
+    })
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ mod room;
 mod spread;
 #[cfg(test)]
 mod tests;
-pub(crate) mod v0_8;
 
 pub(crate) use room::{Footprint, Room};
 pub(crate) use spread::{Affinity, is_much_fuller, sleeping_requests};

@@ -10,10 +10,7 @@ use api::{
     },
 };
 
-use super::{
-    amounts::{self, Amounts},
-    v0_8,
-};
+use super::amounts::{self, Amounts};
 use crate::{functions::secrets::SecretName, state::State};
 
 /// A file in memory occupies whole pages.
@@ -26,6 +23,7 @@ pub(crate) struct Footprint<'a> {
     pub(crate) request: Amounts,
     /// The recent peak of its version. Only the soft rules use it, which never keep a function from its minimum.
     pub(crate) peak: Memory,
+    /// Whether the replica belongs in the node's cache. Otherwise it needs a reservation.
     pub(crate) may_sleep: bool,
     /// The size of the code, data and secrets, which stay in memory while the replica is unloaded.
     pub(crate) file_bytes: u64,
@@ -73,7 +71,6 @@ pub(super) struct Tally {
 /// One node's reservations and cached replicas.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Room<'a> {
-    has_cache: bool,
     pub(crate) capacity: Amounts,
     apps: Memory,
     /// The reservations of replicas.
@@ -98,16 +95,10 @@ impl<'a> Room<'a> {
         let facts = state.node(node).map(|node| &node.facts);
         let apps = state.apps().reservations().filter(|(home, _)| *home == node);
         Self {
-            has_cache: v0_8::has_cache(state, node),
             capacity: facts.map(amounts::for_replicas).unwrap_or_default(),
             apps: apps.map(|(_, memory)| memory).sum(),
             ..Self::default()
         }
-    }
-
-    /// Whether `replica` belongs in this node's cache. Otherwise it needs a reservation.
-    pub(crate) fn caches(&self, replica: &Footprint<'_>) -> bool {
-        self.has_cache && replica.may_sleep
     }
 
     pub(crate) fn add(&mut self, replica: &Footprint<'a>) {
@@ -131,7 +122,7 @@ impl<'a> Room<'a> {
             memory: replica.peak.saturating_sub(replica.request.memory),
             ..Amounts::default()
         };
-        if !self.caches(replica) {
+        if !replica.may_sleep {
             self.reserved = amounts(self.reserved, replica.request);
             self.overuse = amounts(self.overuse, overuse);
         } else if !replica.is_leaving {
@@ -172,7 +163,7 @@ impl<'a> Room<'a> {
     /// Returns the amount by which the charges would overfill the node with `replica`, beside the reservations and the
     /// function's other replicas. An excess of requests alone does not count, because other rules allow or refuse that.
     pub(crate) fn overfill(&self, replica: &Footprint<'_>) -> Memory {
-        let siblings = self.functions.get(replica.name).filter(|_| self.caches(replica));
+        let siblings = self.functions.get(replica.name).filter(|_| replica.may_sleep);
         let siblings = siblings.copied().unwrap_or_default();
         let own = replica.peak.saturating_sub(replica.request.memory);
         let overuse: Memory = [own, siblings.overuse.memory, self.overuse.memory, self.withheld]
@@ -215,7 +206,7 @@ impl<'a> Room<'a> {
     pub(crate) fn limit_for(&self, replica: &Footprint<'_>) -> Amounts {
         let cache = self.cache_with(self.reserved);
         match self.functions.get(replica.name) {
-            Some(siblings) if self.caches(replica) => cache.minus(siblings.request),
+            Some(siblings) if replica.may_sleep => cache.minus(siblings.request),
             _ => cache,
         }
     }
@@ -223,7 +214,7 @@ impl<'a> Room<'a> {
     /// Whether the node can keep `replica` while it is unloaded. If all replicas fit in memory together, their requests
     /// cover their files.
     pub(crate) fn has_slot_for(&self, replica: &Footprint<'_>) -> bool {
-        if !self.caches(replica) || replica.is_leaving {
+        if !replica.may_sleep || replica.is_leaving {
             return true;
         }
         let own = self.namespaces.get(replica.name.namespace());

@@ -6,10 +6,7 @@ use std::collections::BTreeMap;
 
 use api::{FunctionName, Memory, NodeId, ReplicaId, leader::sync::SyncRequest, memory::Peak};
 
-use crate::{
-    state::{State, versions::Release},
-    time::Moment,
-};
+use crate::{state::State, time::Moment};
 
 /// The recent peak of each version on any node.
 #[derive(Clone, Debug, Default)]
@@ -59,9 +56,7 @@ impl Peaks {
         now: Moment,
     ) {
         self.forget_outdated(state);
-        // The silence of a node that measures nothing must not lower a peak.
-        let measures = Release::of(&request.facts.version) >= Release::V0_10;
-        let Some(report) = request.memory.as_ref().filter(|_| measures) else {
+        let Some(report) = &request.memory else {
             return;
         };
         let known = self.on_node(state, from);

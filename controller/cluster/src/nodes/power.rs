@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Action, NodeAction, State,
     nodes::{Node, NodePhase, autopilot::ControllerPreference, reports::Reports},
-    state::versions::Release,
 };
 
 /// The time allowed for nodes to boot, since some Pis are slower than others. During this time, a new leader does not
@@ -32,29 +31,17 @@ pub struct PowerOrder {
     pub incarnation: u64,
 }
 
-/// The reason why a node cannot be shut down or rebooted.
+/// The named node cannot be shut down or rebooted, because it is not reporting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PowerOrderError {
-    /// The node runs a version that is too old.
-    Outdated(String),
-    /// The node is not reporting.
-    Silent(String),
-}
+pub struct PowerOrderError(String);
 
 impl ToMessage for PowerOrderError {
     fn message(&self) -> Message {
-        match self {
-            Self::Outdated(name) => message!(
-                "nodes.power-needs-update",
-                "{name} runs an older version of Bramble that cannot be shut down or rebooted remotely: update it first",
-                name
-            ),
-            Self::Silent(name) => message!(
-                "nodes.power-not-responding",
-                "{name} is not responding: it is switched off or disconnected from the other nodes",
-                name
-            ),
-        }
+        message!(
+            "nodes.power-not-responding",
+            "{name} is not responding: it is switched off or disconnected from the other nodes",
+            name = &self.0
+        )
     }
 }
 
@@ -82,14 +69,10 @@ pub fn order(
         None => target.phase == NodePhase::Up,
     };
     let targets = state.nodes().iter().filter(is_target).map(|(id, target)| {
-        let name = || target.facts.name.clone();
-        if Release::of(&target.facts.version) < Release::V0_6 {
-            return Err(PowerOrderError::Outdated(name()));
-        }
         let incarnation = reports.incarnation(*id).filter(|_| target.phase == NodePhase::Up);
         incarnation
             .map(|incarnation| (*id, incarnation))
-            .ok_or_else(|| PowerOrderError::Silent(name()))
+            .ok_or_else(|| PowerOrderError(target.facts.name.clone()))
     });
     let nodes = targets.collect::<Result<_, _>>()?;
     Ok(Action::Node(NodeAction::Power { action, nodes }))

@@ -141,7 +141,7 @@ impl Reports {
         self.latest.get(&node).map(|report| &report.vitals)
     }
 
-    /// Returns the last report on the memory of `node`. Releases before 0.9 send none.
+    /// Returns the last report on the memory of `node`.
     pub fn memory(&self, node: NodeId) -> Option<&MemoryReport> {
         self.latest.get(&node)?.memory.as_deref()
     }
@@ -151,6 +151,25 @@ impl Reports {
         self.latest
             .iter()
             .filter_map(|(id, report)| Some((*id, report.memory.as_ref()?)))
+    }
+
+    /// Returns the reports that a plan needs.
+    pub(crate) fn for_plan(&self) -> BTreeMap<NodeId, Arc<MemoryReport>> {
+        self.memories()
+            .map(|(node, report)| (node, Arc::clone(report)))
+            .collect()
+    }
+
+    /// Returns the condition of the engine on `node`, which is assumed to work until the node reports.
+    pub fn engine(&self, node: NodeId) -> EngineHealth {
+        self.memory(node)
+            .map_or(EngineHealth::Working, |report| report.engine)
+    }
+
+    /// Whether the engine on `node` can start and stop containers.
+    pub(crate) fn can_start(&self, node: NodeId) -> bool {
+        self.memory(node)
+            .is_none_or(|report| report.engine != EngineHealth::Down && !report.starts_hang)
     }
 
     /// Whether the engine on `node` went down so recently that it may just be restarting.

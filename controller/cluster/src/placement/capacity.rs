@@ -6,7 +6,7 @@ use api::{Memory, NodeId, memory::MemoryAccount};
 
 pub use crate::memory::amounts::{Amounts, for_replicas, request};
 use crate::{
-    memory::{Footprint, Room, v0_8},
+    memory::{Footprint, Room},
     nodes::reports::Reports,
     placement::Replica,
     state::State,
@@ -38,7 +38,7 @@ pub fn requested(state: &State) -> BTreeMap<NodeId, Amounts> {
 impl State {
     /// Whether `replica` is in its node's cache. Otherwise it has a reservation.
     pub fn is_cached(&self, replica: &Replica) -> bool {
-        v0_8::has_cache(self, replica.node) && footprint(self, replica).may_sleep
+        footprint(self, replica).may_sleep
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint
     let spec = function.spec_of(replica.version).unwrap_or(&function.spec);
     let mut footprint = Footprint::of(state, spec);
     footprint.is_leaving = replica.is_draining() || replica.version != function.target_version();
-    if stored != Amounts::default() || replica.is_draining() || v0_8::unloads(state, replica.node, spec) {
+    if stored != Amounts::default() || replica.is_draining() {
         footprint.request = stored;
     }
     footprint

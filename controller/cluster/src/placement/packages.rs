@@ -7,7 +7,7 @@ use api::{FunctionSpec, packages::PythonFacts};
 use crate::{
     nodes::{Node, NodePhase},
     placement::schedule::{Reason, meets},
-    state::{State, versions::Release},
+    state::State,
 };
 
 /// Returns the nodes that are up and satisfy the constraints of `spec`.
@@ -24,31 +24,9 @@ pub fn targets(state: &State, spec: &FunctionSpec) -> BTreeMap<String, PythonFac
     pythons.map(|python| (python.target(), python.clone())).collect()
 }
 
-/// Returns the names of the nodes that must be updated before `spec` can use packages. Old controllers cannot read the
-/// locked package versions, and replicas on old nodes would ignore them.
-pub fn outdated<'a>(state: &'a State, spec: &FunctionSpec) -> Vec<&'a str> {
-    let controllers = state
-        .nodes()
-        .values()
-        .map(AsRef::as_ref)
-        .filter(|node: &&Node| node.controller);
-    let old = candidates(state, spec).chain(controllers);
-    let old = old.filter(|node| Release::of(&node.facts.version) < Release::V0_7);
-    let mut names: Vec<&str> = old.map(|node| node.facts.name.as_str()).collect();
-    names.sort_unstable();
-    names.dedup();
-    names
-}
-
-/// Returns a reason if `node` cannot provide the function's packages or data files. Either no wheels are locked for the
-/// node's Python, or the node is too old to support data files.
+/// Returns a reason if the function needs packages, but no wheels are locked for the Python on `node`.
 pub(crate) fn lacking(state: &State, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
     let source = state.function(&spec.name)?.source.as_ref()?;
-    if !source.data.is_empty() && Release::of(&node.facts.version) < Release::V0_8 {
-        return Some(Reason::Outdated {
-            version: node.facts.version.clone(),
-        });
-    }
     let (_, lock) = state.packages().lock_of(&source.source)?;
     let python = node.facts.python.as_ref();
     let is_locked = python.is_some_and(|python| lock.targets.contains_key(&python.target()));

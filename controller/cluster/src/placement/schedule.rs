@@ -17,7 +17,6 @@ use api::{
     FunctionName, FunctionSpec, Memory, NodeId, Platform, ReplicaId,
     functions::{
         images::{ImageFacts, built_in},
-        source::Runtime,
         spec::{Constraint, ConstraintKey, DEFAULT_MEMORY_REQUEST},
     },
     leader::sync::Phase,
@@ -30,7 +29,7 @@ pub use reason::Reason;
 
 use crate::{
     functions::Function,
-    memory::{Footprint, Room, v0_8},
+    memory::{Footprint, Room},
     nodes::{Node, NodePhase, peaks::Peaks, reports::Reports},
     placement::{
         Placement, Replica,
@@ -38,7 +37,7 @@ use crate::{
         occupancy::Occupancy,
         packages,
     },
-    state::{State, versions::Release},
+    state::State,
 };
 
 /// The replica to place.
@@ -124,7 +123,7 @@ impl<'a> Draft<'a> {
         Self::new(state)
             .with_short_of_memory(reports.short_of_memory())
             .with_failed_cards(reports.failed_cards())
-            .with_memory(reports.for_plan(state))
+            .with_memory(reports.for_plan())
             .with_peaks(reports.peaks.clone())
     }
 
@@ -267,8 +266,8 @@ impl<'a> Draft<'a> {
                     _ => false,
                 };
                 let is_loading = is_on_its_way || self.residence(node, id) == Residence::Loading;
-                room.backlog += usize::from(is_loading && room.caches(&footprint));
-                if is_on_its_way && room.caches(&footprint) {
+                room.backlog += usize::from(is_loading && footprint.may_sleep);
+                if is_on_its_way && footprint.may_sleep {
                     room.busy = room.busy.saturating_add(footprint.charge());
                 }
             }
@@ -289,10 +288,13 @@ impl<'a> Draft<'a> {
         let mut stored = footprint.request;
         if let Some(room) = self.rooms.get_mut(&node).and_then(OnceCell::get_mut) {
             room.add(&footprint);
-            if room.caches(&footprint) {
+            if footprint.may_sleep {
                 room.busy = room.busy.saturating_add(footprint.charge());
                 room.backlog += 1;
-                stored = v0_8::amounts_to_store(footprint.request, unclaimed);
+                // Keep the stored amounts within the node's capacity, so that quick plans can skip the node.
+                if !stored.fits(unclaimed) {
+                    stored = Amounts::default();
+                }
             }
         }
         self.stored.insert(node, self.stored(node).plus(stored));
@@ -343,7 +345,6 @@ impl<'a> Draft<'a> {
         closed(node)
             .or_else(|| self.has_failed_card(id).then_some(Reason::CardFailed))
             .or_else(|| unfit(node, request))
-            .or_else(|| self.unguarded(node, request.spec))
             .or_else(|| packages::lacking(self.state, node, request.spec))
             .or_else(|| not_found(request))
             .or_else(|| (self.engine(id) == EngineHealth::Down).then_some(Reason::EngineDown))
@@ -358,15 +359,6 @@ impl<'a> Draft<'a> {
                     && !self.has_recovered_for(id, request.spec);
                 is_refused.then_some(Reason::ShortOfMemory)
             })
-    }
-
-    /// Returns a reason if `node` is too old to enforce the egress rules or the protection of `spec`.
-    pub(crate) fn unguarded(&self, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
-        let is_old = Release::of(&node.facts.version) < Release::V0_6;
-        let is_unguarded = is_old && self.state.egress(spec).is_some();
-        (is_unguarded || self.state.would_expose(&node.facts, spec)).then(|| Reason::Outdated {
-            version: node.facts.version.clone(),
-        })
     }
 
     /// Whether `node` has freed enough memory for a pupil's function. A memory shortage takes a minute to clear.
@@ -417,16 +409,6 @@ pub fn unfit(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
         return Some(Reason::BuiltInOnly {
             engine: facts.engine,
             image: spec.image.clone(),
-        });
-    }
-    if Runtime::from_image(&spec.image).is_some() && Release::of(&facts.version) < Release::V0_6 {
-        return Some(Reason::Outdated {
-            version: facts.version.clone(),
-        });
-    }
-    if spec.runs_health_check() && Release::of(&facts.version) < Release::V0_8 {
-        return Some(Reason::Outdated {
-            version: facts.version.clone(),
         });
     }
     if let Some(image) = request.found() {

@@ -15,7 +15,7 @@ use crate::{
     state::State,
 };
 
-/// Returns the current report of `node`. Nodes before 0.9 send none.
+/// Returns the current report of `node`.
 pub(super) fn report<'a>(state: &State, memory: &'a LeaderMemory, node: NodeId) -> Option<&'a MemoryReport> {
     if state.node(node)?.phase == NodePhase::Down {
         return None;
@@ -70,17 +70,12 @@ pub(super) fn wait(state: &State, memory: &LeaderMemory, id: ReplicaId, replica:
     if let Some(wait) = report.waits.get(&id) {
         return Some(*wait);
     }
-    // Release 0.9 reports only an obstacle, and only for a call that has waited for a while.
+    // A report omits `Wait::Start`, and may list a call that the node has yet to plan for.
+    if report.blocked.contains_key(&id) {
+        return Some(Wait::Start);
+    }
     let fits = || state.is_cached(replica) && request(state, replica) <= report.account.available();
-    Some(match report.blocked.get(&id) {
-        None if residence? != Residence::Waiting => return None,
-        None if fits() => Wait::Turn,
-        None | Some(Obstacle::Memory) => Wait::Memory,
-        Some(Obstacle::Starts) if residence == Some(Residence::Waiting) => Wait::Turn,
-        Some(Obstacle::Starts) => Wait::Start,
-        Some(Obstacle::Callers) => Wait::Callers,
-        Some(Obstacle::Engine) => Wait::Engine,
-    })
+    (residence? == Residence::Waiting).then(|| if fits() { Wait::Turn } else { Wait::Memory })
 }
 
 /// Explains why `replica` cannot load.

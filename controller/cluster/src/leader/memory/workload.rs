@@ -57,9 +57,7 @@ impl Workload {
 impl LeaderMemory {
     /// Adds the call totals to the response to a full request from the node `to`, if they are due.
     pub(super) fn add_totals(&mut self, orders: &mut Orders, state: &State, to: NodeId) {
-        // Nodes before 0.9 report no memory. Without totals, they would stop sending brief requests.
-        let can_pause = self.reports.memory(to).is_some();
-        match self.workloads.get_mut(&to).filter(|_| can_pause) {
+        match self.workloads.get_mut(&to) {
             Some(workload) if workload.totals_pause > 0 && orders.power.is_none() => {
                 workload.totals_pause -= 1;
                 orders.brief = true;

@@ -71,7 +71,7 @@ fn a_node_that_reports_again_is_marked_as_up() {
 fn changed_node_details_are_committed_only_once() {
     let world = bramble().nodes(1);
     let mut request = report(&world.state, 1);
-    request.facts.version = "0.2.0".to_owned();
+    request.facts.version = "9.0.0".to_owned();
     let action = single_action(actions_for(&world, 1, &request));
     let world = world.does(action);
     assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
@@ -329,7 +329,7 @@ fn recreated_function_starts_with_a_call_count_of_zero() {
 }
 
 #[test]
-fn call_totals_continue_from_a_checkpoint_of_an_older_release() {
+fn call_totals_continue_from_a_checkpoint_with_several_processes_of_a_node() {
     let mut world = bramble().nodes(1).deployed("env");
     let mut stored = FunctionTotals {
         base: 1_000,
@@ -569,14 +569,11 @@ fn totals_of_many_functions_are_sent_less_often() {
         wall: api::Timestamp::default(),
         minute_of_day: 0,
     };
-    for (memory_report, second) in [(None, (false, 100)), (Some(Default::default()), (true, 0))] {
-        request.memory = memory_report;
-        let mut memory = LeaderMemory::new(&world.state, moment(0));
-        for expected in [(false, 100), second, (false, 100)] {
-            receive(&world.state, &mut memory, pi(1), &request, moment(1)).unwrap();
-            let mut orders = orders_now(&world.state, pi(1), &request).unwrap();
-            memory.complete(&mut orders, &world.state, pi(1), now);
-            assert_eq!((orders.brief, orders.totals.0.len()), expected);
-        }
+    let mut memory = LeaderMemory::new(&world.state, moment(0));
+    for expected in [(false, 100), (true, 0), (false, 100)] {
+        receive(&world.state, &mut memory, pi(1), &request, moment(1)).unwrap();
+        let mut orders = orders_now(&world.state, pi(1), &request).unwrap();
+        memory.complete(&mut orders, &world.state, pi(1), now);
+        assert_eq!((orders.brief, orders.totals.0.len()), expected);
     }
 }

@@ -1,26 +1,24 @@
 use super::*;
 use crate::{
-    NodeAction, SettingsAction,
+    SettingsAction,
     memory::{Footprint, Room},
     placement::capacity,
-    testing::facts,
 };
 
 #[test]
 fn only_functions_that_may_sleep_share_memory() {
-    for (world, first, second, fits) in [
-        (nodes(1), cached("a", 500), cached("b", 500), true),
-        (nodes(1), reserved("a", 500), cached("b", 500), false),
-        (nodes(1), reserved("a", 500), reserved("b", 500), false),
-        (older_node(), cached("a", 500), cached("b", 500), false),
+    for (first, second, fits) in [
+        (cached("a", 500), cached("b", 500), true),
+        (reserved("a", 500), cached("b", 500), false),
+        (reserved("a", 500), reserved("b", 500), false),
     ] {
-        let world = world.deployed(&first).settled().deployed(&second).settled();
+        let world = nodes(1).deployed(&first).settled().deployed(&second).settled();
         assert_eq!(world.plan().refusals.is_empty(), fits);
         let stored = capacity::requested(&world.state)[&pi(1)];
         assert_eq!(
             stored.memory,
             Memory::from_mib(500),
-            "an older leader sees no excess"
+            "it stays within the capacity"
         );
     }
 }
@@ -63,41 +61,6 @@ fn the_sleep_setting_applies_to_existing_replicas() {
     assert_eq!(leader.placed(), ["a"]);
     assert_eq!(leader.replica("a"), ReplicaId(1));
     assert!(leader.problem("b").unwrap().contains("memory"));
-}
-
-#[test]
-fn an_older_node_keeps_the_unreserved_replicas_that_it_can_unload() {
-    let python =
-        |function| cached(function, 500) + r#","image":"bramble/python","limits":{"memory":"500Mi"}"#;
-    let world = nodes(1)
-        .deployed(&python("a"))
-        .deployed(&python("b"))
-        .deployed(&cached("c", 500));
-    let mut facts = Box::new(facts(1, 924));
-    facts.version = "0.8.0".into();
-    let leader = Leader::new(world.settled().does(NodeAction::UpdateFacts { id: pi(1), facts }));
-    assert_eq!(leader.placed(), ["a", "b"]);
-    let world = leader
-        .world
-        .scaled("a", 0)
-        .scaled("c", 0)
-        .deployed(&reserved("awake", 500));
-    assert_eq!(Leader::new(world).placed(), ["awake"]);
-}
-
-#[test]
-fn an_older_controller_would_find_room_for_every_reservation() {
-    let world = older_node()
-        .cordoned(1)
-        .current_node(2)
-        .deployed(&cached("a", 300))
-        .deployed(&cached("b", 300));
-    let leader = Leader::new(world).deploy(&reserved("awake", 300)).run(2);
-    assert_eq!(leader.placed(), ["a", "awake", "b"]);
-    assert_eq!(
-        capacity::requested(&leader.world.state)[&pi(2)].memory,
-        Memory::from_mib(600)
-    );
 }
 
 #[test]

@@ -19,8 +19,11 @@ fn full_quota() -> Leader {
     with_two_idle(world, "zoe")
 }
 
-fn full_older_node() -> Leader {
-    with_two_idle(older_node().deployed(&reserved("awake", 230)), "openfaas-fn")
+/// Returns a node whose slots are all taken.
+fn full_slots() -> Leader {
+    Leader::new((0..350).fold(nodes(1), |world, number| {
+        world.deployed(&cached(&format!("f{number}"), 24))
+    }))
 }
 
 #[test]
@@ -81,51 +84,29 @@ fn idle_functions_make_way_only_for_a_deployment_that_can_fit() {
 }
 
 #[test]
-fn a_call_frees_just_enough_memory_on_an_older_node() {
-    for (mib, expected) in [(230, "awake a new"), (400, "awake new"), (600, "awake b a")] {
-        let mut leader = full_older_node().deploy(&reserved("new", mib));
-        leader.called.push("new");
-        assert_eq!(leader.problem("new").is_some(), mib == 600);
-        assert_eq!(leader.pass().pass().pass().run(1).placed().join(" "), expected);
-    }
-}
-
-#[test]
-fn an_older_node_makes_way_for_a_call_that_is_stuck_elsewhere() {
-    let mut leader = full_older_node();
-    leader.world = leader.world.current_node(2);
-    leader = leader.deploy(&cached("new", 230)).run(1);
-    leader.node(2).engine = api::memory::EngineHealth::Down;
-    leader.called.push("new");
-    let leader = leader.run(2);
-    assert_eq!(leader.placed(), ["awake", "a", "new"]);
-    assert_eq!(leader.world.spread("new"), [(1, 1)]);
-}
-
-#[test]
 fn making_way_takes_longer_if_no_call_is_waiting() {
-    let leader = full_older_node().deploy(&reserved("new", 400)).run(5);
-    assert_eq!(leader.placed(), ["awake", "b", "a"]);
-    assert_eq!(leader.run(6).placed(), ["awake", "new"]);
+    let leader = full_slots().deploy(&cached("new", 24)).run(5);
+    assert_eq!(leader.world.spread("new"), []);
+    assert_eq!(leader.run(8).world.spread("new"), [(1, 1)]);
 }
 
 #[test]
 fn the_freed_memory_goes_to_the_call_that_has_waited_longest() {
     for [first, second] in [["x", "y"], ["y", "x"]] {
-        let leader = full_older_node()
+        let world = nodes(1)
+            .deployed(&reserved("a", 460))
+            .deployed(&reserved("b", 230));
+        let leader = Leader::new(world)
             .deploy(&reserved("x", 230))
             .deploy(&reserved("y", 230));
         let world = leader.world.waiting(first).waiting(second).scaled("b", 0);
-        assert_eq!(Leader::new(world).placed(), ["awake", "a", first]);
+        assert_eq!(Leader::new(world).placed(), ["a", first]);
     }
 }
 
 #[test]
 fn an_idle_function_gives_up_its_slot() {
-    let world = (0..350).fold(nodes(1), |world, number| {
-        world.deployed(&cached(&format!("f{number}"), 24))
-    });
-    let mut leader = Leader::new(world).deploy(&cached("new", 24)).run(2);
+    let mut leader = full_slots().deploy(&cached("new", 24)).run(2);
     assert_eq!(
         (leader.world.spread("new"), leader.problem("new")),
         (vec![], None)

@@ -12,10 +12,9 @@ use api::{
     Memory, ReplicaId, Timestamp,
     functions::source::{Runtime, Source},
     leader::sync::{Phase, SyncRequest},
-    memory::{MemoryReport, Obstacle, Residence},
+    memory::{MemoryReport, Obstacle, Residence, Wait},
 };
 
-use super::v0_8;
 use crate::{
     FunctionAction, LeaderMemory,
     leader::sync::receive,
@@ -24,13 +23,9 @@ use crate::{
     views,
 };
 
-/// Returns a bramble of current nodes, each with 724 MiB for replicas.
+/// Returns a bramble of nodes, each with 724 MiB for replicas.
 fn nodes(count: u128) -> World {
     (1..=count).fold(bramble(), World::current_node)
-}
-
-fn older_node() -> World {
-    bramble().node_with(1, 924, |facts| facts.version = "0.8.0".into())
 }
 
 fn reserved(function: &str, mib: u32) -> String {
@@ -75,8 +70,6 @@ struct Leader {
     /// The number of actions so far.
     writes: usize,
     reports: BTreeMap<u128, MemoryReport>,
-    /// The warnings of the first node.
-    warnings: Vec<String>,
     /// The functions whose calls are waiting at a gateway.
     called: Vec<&'static str>,
 }
@@ -91,7 +84,6 @@ impl Leader {
             ms: 0,
             writes: 0,
             reports: BTreeMap::new(),
-            warnings: Vec::new(),
             called: Vec::new(),
         }
     }
@@ -109,20 +101,21 @@ impl Leader {
         let replica = self.replica(function);
         self.node(1).account.busy = Memory::from_mib(700);
         self.node(1).blocked.insert(replica, Obstacle::Memory);
+        self.node(1).waits.insert(replica, Wait::Memory);
     }
 
     /// Makes `function` run a handler on the first node.
     fn occupy(&mut self, function: &str) {
         let replica = self.replica(function);
         self.node(1).blocked.remove(&replica);
+        self.node(1).waits.remove(&replica);
         self.node(1).residences.insert(replica, Residence::Busy);
     }
 
     fn request(&mut self, number: u128) -> SyncRequest {
         let mut request = report(&self.world.state, number);
-        request.memory = v0_8::has_cache(&self.world.state, pi(number)).then(|| self.node(number).clone());
+        request.memory = Some(self.node(number).clone());
         if number == 1 {
-            request.vitals.limitations = self.warnings.iter().map(|text| text.as_str().into()).collect();
             request
                 .counters
                 .extend(self.called.iter().map(|function| counters(function, 0, 1)));

@@ -71,9 +71,9 @@ fn new_replicas_avoid_an_engine_that_is_not_working() {
 }
 
 #[test]
-fn an_older_node_without_docker_gets_no_new_replicas() {
-    let mut leader = Leader::new(older_node().current_node(2));
-    leader.warnings.push("Docker is not responding".to_owned());
+fn a_node_without_docker_gets_no_new_replicas() {
+    let mut leader = Leader::new(nodes(2));
+    leader.node(1).engine = EngineHealth::Down;
     assert_eq!(leader.deploy("a").pass().world.spread("a"), [(2, 1)]);
 }
 

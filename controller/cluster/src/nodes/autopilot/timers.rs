@@ -108,7 +108,7 @@ impl EligibilityTimers {
 
     /// Restarts the timeout of a learner that has made progress.
     pub fn note_progress(&mut self, node: NodeId, now: Moment) {
-        let has_failed = self.has_failed(node);
+        let has_failed = self.set_aside.contains_key(&node);
         if let Some(attempt) = self.learning.get_mut(&node)
             && (has_failed || now.since(attempt.started) < FIRST_ATTEMPT_TIMEOUT)
         {
@@ -135,11 +135,6 @@ impl EligibilityTimers {
             }
             Some(_) => {}
         }
-    }
-
-    /// Whether `node` failed to catch up on its last attempt.
-    pub fn has_failed(&self, node: NodeId) -> bool {
-        self.set_aside.contains_key(&node)
     }
 
     /// Whether `node` is being skipped after failing to catch up, so that other nodes are tried.

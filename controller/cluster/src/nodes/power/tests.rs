@@ -38,7 +38,7 @@ fn node_hands_over_its_controller_role_before_shutdown() {
 }
 
 #[test]
-fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
+fn power_orders_go_only_to_nodes_that_are_reporting() {
     let world = bramble().current_node(1).current_node(2).node(3, 724).down(3);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let send_report = |memory: &mut LeaderMemory, number| {
@@ -61,12 +61,12 @@ fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
     };
     send_report(&mut memory, 1);
     assert_eq!(reboot(&memory, Some(pi(1))), order_for(&[1]));
-    let silent = PowerOrderError::Silent("pi-3b-plus-0002".to_owned());
+    let silent = PowerOrderError("pi-3b-plus-0002".to_owned());
     assert_eq!(reboot(&memory, None), Err(silent));
     send_report(&mut memory, 2);
     assert_eq!(reboot(&memory, None), order_for(&[1, 2]), "all that are up");
-    let outdated = PowerOrderError::Outdated("pi-3b-plus-0003".to_owned());
-    assert_eq!(reboot(&memory, Some(pi(3))), Err(outdated));
+    let down = PowerOrderError("pi-3b-plus-0003".to_owned());
+    assert_eq!(reboot(&memory, Some(pi(3))), Err(down));
 }
 
 #[test]

@@ -93,8 +93,7 @@ impl<'a> Nodes<'a> {
         let footprint = Footprint::of(self.draft.state, request.spec);
         for node in nodes {
             let share = node.max_replicas.min(replicas / left);
-            let is_cached = self.draft.room(node.id).caches(&footprint);
-            let taken = times(footprint.request, if is_cached { 0 } else { share });
+            let taken = times(footprint.request, if footprint.may_sleep { 0 } else { share });
             self.reserved.insert(node.id, node.others.plus(taken));
             replicas -= share;
             left -= 1;
@@ -109,7 +108,7 @@ impl<'a> Nodes<'a> {
             let (count, amounts) = own.entry(replica.node).or_default();
             *count += u32::from(!replica.is_draining());
             let footprint = capacity::footprint(self.draft.state, replica);
-            if !self.draft.room(replica.node).caches(&footprint) {
+            if !footprint.may_sleep {
                 *amounts = amounts.plus(footprint.request);
             }
         }

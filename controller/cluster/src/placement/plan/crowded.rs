@@ -29,7 +29,7 @@ fn on_node(draft: &Draft<'_>, node: NodeId) -> Vec<ReplicaId> {
         if !footprint.is_leaving {
             let round: &mut u32 = rounds.entry(footprint.name).or_default();
             *round += 1;
-            replicas.push(((room.caches(&footprint), *round, id), footprint));
+            replicas.push(((footprint.may_sleep, *round, id), footprint));
         }
     }
     replicas.sort_by_key(|(order, _)| *order);

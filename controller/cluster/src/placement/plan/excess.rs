@@ -3,28 +3,23 @@
 
 use std::collections::BTreeSet;
 
-use api::{NodeId, ReplicaId, leader::sync::Phase, memory::Residence};
+use api::{NodeId, ReplicaId, leader::sync::Phase};
 
 use crate::{
     functions::Function,
-    memory::{Room, v0_8},
+    memory::Room,
     nodes::NodePhase,
-    placement::{
-        Replica,
-        capacity::{self, Amounts},
-        schedule::Draft,
-    },
+    placement::{Replica, capacity, schedule::Draft},
     state::State,
 };
 
 /// Returns the replicas that must leave their nodes. See [`super::Observed::is_quick`].
 pub(super) fn find(draft: &Draft<'_>, is_quick: bool) -> BTreeSet<ReplicaId> {
-    let checks_stored = v0_8::may_lead(draft.state);
     let nodes = draft.state.nodes().iter();
     nodes
         .filter(|(_, node)| node.phase != NodePhase::Down)
         .filter(|(id, node)| !is_quick || !draft.stored(**id).fits(capacity::for_replicas(&node.facts)))
-        .flat_map(|(id, _)| on_node(draft, *id, checks_stored))
+        .flat_map(|(id, _)| on_node(draft.state, *id))
         .collect()
 }
 
@@ -40,8 +35,7 @@ enum Successors {
 /// Fills `node` again, reservations first and oldest first, and returns the replicas that are left over. A replica that
 /// is being replaced comes after the others of its sort. If it is surplus, it comes last, so that an update's brief
 /// overlap displaces nothing.
-fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaId> {
-    let state = draft.state;
+fn on_node(state: &State, node: NodeId) -> Vec<ReplicaId> {
     let mut room = Room::new(state, node);
     let mut replicas = Vec::new();
     for (id, replica) in state
@@ -59,33 +53,18 @@ fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaI
     replicas.sort_by_cached_key(|(successors, id, replica, footprint)| {
         (
             *successors != Successors::None && is_surplus(state, *id, replica),
-            room.caches(footprint) || footprint.request == Amounts::default(),
+            footprint.may_sleep,
             *successors,
             *id,
         )
     });
 
-    // Release 0.8 has its own sums: the leader's of the stored amounts, and the node's of what it cannot unload.
-    let mut unclaimed = room.cache_with(Amounts::default());
-    let mut shared = unclaimed;
     let mut excess = Vec::new();
-    for (successors, id, replica, footprint) in replicas {
-        let stored = capacity::request_of(replica);
-        let spec = state
-            .function(&replica.function)
-            .and_then(|function| function.spec_of(replica.version));
-        let unloadable = spec.filter(|spec| v0_8::unloads(state, node, spec));
-        let is_stranded = unloadable.is_some_and(|spec| !capacity::request(spec).fits(shared));
-        let overdraws =
-            checks_stored && !stored.fits(unclaimed) && draft.residence(node, id) != Residence::Busy;
-        if successors != Successors::NotReady && (!room.fits(&footprint) || is_stranded || overdraws) {
+    for (successors, id, _, footprint) in replicas {
+        if successors == Successors::NotReady || room.fits(&footprint) {
+            room.add(&footprint);
+        } else {
             excess.push(id);
-            continue;
-        }
-        room.add(&footprint);
-        unclaimed = unclaimed.minus(stored);
-        if unloadable.is_none() {
-            shared = shared.minus(footprint.request);
         }
     }
     excess

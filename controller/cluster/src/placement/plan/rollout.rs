@@ -107,7 +107,6 @@ impl<'a, 'd> Rollout<'a, 'd> {
                     Mobility::DeviceBound => schedule::forbidden(node, request).is_some(),
                 });
                 forbidden
-                    || state.would_expose(&node.facts, &function.spec)
                     || (state.is_protected(&function.spec) && is_on_open_network())
                     || (replica.phase == Phase::Failing && unfit)
             };
@@ -286,9 +285,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let new = self.draft.new_footprint(self.function.target_spec());
         // A node never loads a cached replica into reserved memory.
         let can_overlap = |node: NodeId, memory: Memory| {
-            !self.draft.room(node).caches(&new)
-                && self.draft.has_available(node, memory)
-                && self.could_stay(node, &new)
+            !new.may_sleep && self.draft.has_available(node, memory) && self.could_stay(node, &new)
         };
         let is_free = |(node, _): &&(NodeId, _)| {
             can_overlap(*node, new.charge().saturating_add(self.draft.unmeasured(*node)))
@@ -331,7 +328,6 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let request = PlacementRequest::of(self.function);
         if schedule::closed(node)
             .or_else(|| schedule::unfit(node, request))
-            .or_else(|| self.draft.unguarded(node, spec))
             .or_else(|| packages::lacking(state, node, spec))
             .or_else(|| schedule::not_found(request))
             .is_some()

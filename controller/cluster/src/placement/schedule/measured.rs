@@ -86,9 +86,9 @@ impl<'a> Draft<'a> {
                     .replica(*id)
                     .filter(|other| other.function != *replica.name)?;
                 let (footprint, function) = (self.footprint(other), self.state.function(&other.function)?);
-                (room.caches(&footprint) && function.source.is_none()).then(|| footprint.charge())
+                (footprint.may_sleep && function.source.is_none()).then(|| footprint.charge())
             });
-        room.caches(replica) && in_use.sum::<Memory>() > room.beside(replica)
+        replica.may_sleep && in_use.sum::<Memory>() > room.beside(replica)
     }
 
     /// Like [`Self::refusals`], for a replica beyond its function's minimum.

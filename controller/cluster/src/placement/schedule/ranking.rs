@@ -124,7 +124,7 @@ impl<'r> Ranking<'r> {
 
     fn push(&mut self, draft: &Draft<'_>, node: NodeId, count: u32) {
         let room = draft.room(node);
-        let is_cached = room.caches(&self.footprint);
+        let is_cached = self.footprint.may_sleep;
         let memory = self.footprint.charge();
         let is_busy = memory > room.available();
         let is_late = draft.engine(node) != EngineHealth::Working;

@@ -25,11 +25,6 @@ pub enum Reason {
         /// The requested image.
         image: String,
     },
-    /// The node's version is too old for a feature that the function uses, such as source code or egress rules.
-    Outdated {
-        /// The version that the node runs.
-        version: String,
-    },
     /// The node supports none of the image's platforms.
     Platform {
         /// The best platform that the node runs, if it reports any.
@@ -130,11 +125,6 @@ impl ToMessage for Reason {
                 "its engine ({engine}) runs only built-in functions, not {image}; install Docker on it, or use a built-in image (bramble/…)",
                 engine,
                 image
-            ),
-            Self::Outdated { version } => message!(
-                "placement.node-outdated",
-                "it runs Bramble {version}, which is too old for this function; update it",
-                version
             ),
             Self::Platform { node, image } => wrong_platform(node.as_ref(), image),
             Self::PageSize { node, image } => message!(

@@ -1,5 +1,5 @@
 //! Scales the least recently used functions to zero, when another needs something that no node can free by unloading:
-//! quota, a slot, or a reservation on a node without a cache.
+//! quota or a slot.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -13,7 +13,7 @@ use super::IdleTracker;
 use crate::{
     PlacementAction,
     access::quota::Scaled,
-    memory::{Footprint, Room, v0_8},
+    memory::{Footprint, Room},
     placement::{Replica, capacity, plan::Plan, schedule::Reason},
     state::{State, action::Action},
     time::Moment,
@@ -91,9 +91,7 @@ impl<'a> MakeWay<'a> {
                 && !self.scaled.contains(&(name, 0))
             {
                 // Cached replicas hold nothing but their slots.
-                let nodes = reasons.iter().filter(|(node, reason)| {
-                    **reason == Reason::NoSlot || reason.is_temporary() && !v0_8::has_cache(state, **node)
-                });
+                let nodes = reasons.iter().filter(|(_, reason)| **reason == Reason::NoSlot);
                 // The first round finds room that is already being freed, and only a call gets the last round.
                 let last = waiting.contains_key(name).then_some(SETTLE);
                 let mut rounds = [Duration::MAX, MAKE_WAY_AFTER].into_iter().chain(last);
@@ -150,7 +148,7 @@ impl<'a> MakeWay<'a> {
             });
         let mut chosen = Vec::new();
         while !room.fits(new) {
-            let Some(old) = others.find(|old| room.caches(old) || old.request != Default::default()) else {
+            let Some(old) = others.next() else {
                 return false;
             };
             room.remove(&old);

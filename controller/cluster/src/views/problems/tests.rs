@@ -134,22 +134,6 @@ fn docker_is_a_problem_from_the_end_of_the_boot_until_it_responds() {
 }
 
 #[test]
-fn docker_of_an_older_node_is_judged_by_its_warnings() {
-    for (warning, expected) in [
-        ("Docker is not responding at /run/docker.sock", "docker-down"),
-        ("the engine did not list the replicas within 30 s", "docker-down"),
-        ("limits.cpu has no effect", ""),
-    ] {
-        let mut fixture = Fixture::new(bramble().nodes(1));
-        fixture.receive_report(1, |report| {
-            report.memory = None;
-            report.vitals.limitations = [Message::from(warning)].into();
-        });
-        assert_eq!(fixture.after(20), expected);
-    }
-}
-
-#[test]
 fn planned_downtime_is_a_problem_only_if_the_pi_fails_to_return() {
     for (order, leaders_uptime_s, quiet_s, expected) in [
         (None, 9000, 8, "node-lost"),

@@ -98,7 +98,7 @@ fn function_waits_for_docker_unless_it_is_loaded() {
 }
 
 #[test]
-fn nothing_is_claimed_about_an_older_or_lost_node() {
+fn nothing_is_claimed_about_a_node_without_a_report() {
     let world = world();
     let shown = env(&world, None);
     assert_eq!((shown.placements[0].residence, shown.why.len()), (None, 1));

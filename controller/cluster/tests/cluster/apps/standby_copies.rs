@@ -1,6 +1,9 @@
 //! When standby copies are renewed, and how their failures are explained.
 
-use api::apps::sync::{CopyPhase, CopyReport, Report, VolumeUsage};
+use api::{
+    apps::sync::{CopyPhase, CopyReport, Report, VolumeUsage},
+    memory::{EngineHealth, MemoryReport},
+};
 use cluster::{
     AppAction,
     apps::{AppChange, orders::orders, standby::trouble},
@@ -9,11 +12,14 @@ use cluster::{
 
 use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
-/// Makes the standby Pi report its free space and its warnings.
-fn report_vitals(leader: &mut Leader, free_mib: u64, warning: Option<&str>) {
+/// Makes the standby Pi report its free space and the condition of its engine.
+fn report_vitals(leader: &mut Leader, free_mib: u64, engine: EngineHealth) {
     let mut request = fixtures::report(facts(3));
     (request.vitals.disk_total_bytes, request.vitals.disk_free_bytes) = (8 << 30, free_mib << 20);
-    request.vitals.limitations = warning.into_iter().map(Into::into).collect();
+    request.memory = Some(MemoryReport {
+        engine,
+        ..MemoryReport::default()
+    });
     leader.receive_report(pi(3), &request).unwrap();
 }
 
@@ -46,14 +52,14 @@ fn explanation(leader: &Leader) -> String {
 fn outgrown_copy_is_not_attempted_until_there_is_space() {
     let mut leader = Leader::with_standby();
     report_copies(&mut leader, 2, CopyPhase::Present, 860);
-    report_vitals(&mut leader, 800, None);
+    report_vitals(&mut leader, 800, EngineHealth::Working);
     leader.second += 3600;
     assert_eq!(leader.planned(), []);
     assert_contains(
         leader.warnings(),
         "pi-3: the app needs 1180 MiB of disk space, but only 800",
     );
-    report_vitals(&mut leader, 1180, None);
+    report_vitals(&mut leader, 1180, EngineHealth::Working);
     assert_eq!(leader.planned(), [AppAction::change("shop", AppChange::Copy)]);
     assert_eq!(explanation(&leader), "");
 }
@@ -75,12 +81,12 @@ fn copy_is_abandoned_without_docker_and_reported_until_one_succeeds() {
     let mut leader = Leader::with_standby();
     leader.second += 3600;
     leader.step();
-    report_vitals(&mut leader, 4000, Some("Docker is not responding"));
+    report_vitals(&mut leader, 4000, EngineHealth::Down);
     leader.settle();
     leader.second += 600;
     assert_eq!(leader.planned(), []);
     assert_contains(explanation(&leader), "Docker is not responding on pi-3");
-    report_vitals(&mut leader, 4000, None);
+    report_vitals(&mut leader, 4000, EngineHealth::Working);
     assert!(leader.step());
     assert_contains(explanation(&leader), "was not updated");
     leader.settle();
