@@ -8,7 +8,6 @@ use cluster::{
     SettingsAction,
     access::permissions::Permission::{ChangeNodes, ViewNodes},
     names::{self, RenameError},
-    state::versions::Release,
 };
 use http::StatusCode;
 use tokio_util::sync::CancellationToken;
@@ -58,7 +57,7 @@ impl LeaderTask for Names {
     async fn pass(&mut self) -> Option<Duration> {
         let bramble = &self.bramble;
         let name = names::automatic_name(&bramble.state(), &bramble.memory());
-        if name.is_some() && bramble.all_controllers_have(Release::V0_8) {
+        if name.is_some() {
             bramble
                 .propose_and_log(SettingsAction::SetLocalName { name }.into())
                 .await;
@@ -98,14 +97,6 @@ async fn change(
     })?;
     if let Some(local) = &name {
         check_not_used_by_app(&bramble, &local.name)?;
-    }
-    // A controller whose update is not yet confirmed may still roll back to a version that cannot read this setting.
-    if !bramble.all_controllers_have(Release::V0_8) {
-        return Err(ApiError::unavailable(api::message!(
-            "names.update-in-progress",
-            "the name cannot be changed until every Pi has been updated; try again afterwards"
-        ))
-        .into());
     }
     bramble
         .change(&user, SettingsAction::SetLocalName { name })

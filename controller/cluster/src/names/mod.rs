@@ -8,13 +8,7 @@ use api::{
     names::{LocalName, LocalNameSetting, NameReport, is_host_name},
 };
 
-use crate::{
-    leader::memory::LeaderMemory,
-    state::{
-        State,
-        versions::{Release, nodes_before},
-    },
-};
+use crate::{leader::memory::LeaderMemory, state::State};
 
 /// The highest numeric suffix of an automatically chosen name. Without a limit, a network device that claims every name
 /// would cause endless writes.
@@ -40,9 +34,7 @@ pub fn automatic_name(state: &State, memory: &LeaderMemory) -> Option<LocalName>
 fn next_name(state: &State, report: &NameReport) -> Option<LocalName> {
     let taken = report.taken.as_deref()?;
     let current = state.local_name().map_or(&report.card, |local| &local.name);
-    let may_rename = state.settings.may_rename
-        && !state.is_modified_by_user()
-        && nodes_before(state, Release::V0_8).is_empty();
+    let may_rename = state.settings.may_rename && !state.is_modified_by_user();
     // A report about an earlier name is stale.
     if !may_rename || taken != current || !is_host_name(&report.card) {
         return None;
@@ -77,7 +69,7 @@ pub enum RenameError {
 /// the SD cards.
 ///
 /// # Errors
-/// Fails if the name is invalid or belongs to a node, or if a node needs an update first.
+/// Fails if the name is invalid or belongs to a node.
 pub fn chosen_name(state: &State, typed: &str) -> Result<Option<LocalName>, RenameError> {
     let address = typed.trim().to_ascii_lowercase();
     if address.is_empty() {
@@ -100,15 +92,6 @@ pub fn chosen_name(state: &State, typed: &str) -> Result<Option<LocalName>, Rena
             "names.used-by-node",
             "{name} is already the name of a Pi; choose another name",
             name
-        )));
-    }
-    // Older nodes cannot adopt a new name.
-    let outdated = nodes_before(state, Release::V0_8);
-    if !outdated.is_empty() {
-        return Err(RenameError::Conflict(message!(
-            "names.update-first",
-            "the name can be changed once every Pi runs version 0.8 or later; update {nodes} first",
-            nodes = outdated.join(", ")
         )));
     }
     Ok(Some(LocalName {

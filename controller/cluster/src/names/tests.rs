@@ -5,10 +5,9 @@ use api::Timestamp;
 use super::*;
 use crate::{Command, SettingsAction, testing::bramble};
 
-/// Returns a new bramble whose only node is named `bramble-3` and runs `version`.
-fn state(version: &str) -> State {
+/// Returns a new bramble whose only node is named `bramble-3`.
+fn state() -> State {
     let world = bramble().node_with(1, 900, |facts| {
-        version.clone_into(&mut facts.version);
         "bramble-3".clone_into(&mut facts.name);
     });
     let mut state = world.state;
@@ -33,7 +32,7 @@ fn rename(state: &mut State, name: Option<LocalName>) {
 
 #[test]
 fn automatic_rename_tries_a_limited_number_of_names() {
-    let mut state = state("0.8.0");
+    let mut state = state();
     let mut names = vec!["bramble".to_owned()];
     while let Some(next) = after_conflict(&state, names.last().unwrap()) {
         assert_eq!(next.replaces.as_deref(), Some("bramble"));
@@ -53,17 +52,17 @@ fn a_long_name_is_shortened_to_make_room_for_the_number() {
         card,
         http_port: None,
     };
-    let name = next_name(&state("0.8.0"), &report).unwrap().name;
+    let name = next_name(&state(), &report).unwrap().name;
     assert!(is_host_name(&name) && name.ends_with("a-2"), "{name}");
 }
 
 #[test]
 fn only_a_new_unmodified_bramble_renames_itself() {
-    let proposed = after_conflict(&state("0.8.0"), "bramble");
-    let (mut changed, mut created_earlier) = (state("0.8.0"), state("0.8.0"));
+    let proposed = after_conflict(&state(), "bramble");
+    let (mut changed, mut created_earlier) = (state(), state());
     changed.modified_by_user = true;
     created_earlier.settings.may_rename = false;
-    for state in [&changed, &created_earlier, &state("0.7.0")] {
+    for state in [&changed, &created_earlier] {
         assert_eq!(after_conflict(state, "bramble"), None);
     }
     assert!(proposed.is_some());
@@ -77,25 +76,20 @@ fn only_a_new_unmodified_bramble_renames_itself() {
 
 #[test]
 fn bramble_name_chosen_by_an_admin_is_validated() {
-    let updated = state("0.8.0");
+    let state = state();
     for typed in ["Lab", " lab.local ", "http://lab.local/"] {
-        assert_eq!(chosen_name(&updated, typed).unwrap().unwrap().name, "lab");
+        assert_eq!(chosen_name(&state, typed).unwrap().unwrap().name, "lab");
     }
-    assert_eq!(chosen_name(&updated, " "), Ok(None));
+    assert_eq!(chosen_name(&state, " "), Ok(None));
     for typed in ["my lab", ".local", "lab.example.org", "läb"] {
         assert!(
-            matches!(chosen_name(&updated, typed), Err(RenameError::Invalid(_))),
+            matches!(chosen_name(&state, typed), Err(RenameError::Invalid(_))),
             "{typed}"
         );
     }
-    for (state, typed, expected) in [
-        (&updated, "bramble-3", "already the name of a Pi"),
-        (&state("0.7.0"), "lab", "update bramble-3 first"),
-    ] {
-        let result = chosen_name(state, typed);
-        assert!(
-            matches!(&result, Err(RenameError::Conflict(reason)) if reason.contains(expected)),
-            "{result:?}"
-        );
-    }
+    let result = chosen_name(&state, "bramble-3");
+    assert!(
+        matches!(&result, Err(RenameError::Conflict(reason)) if reason.contains("already the name of a Pi")),
+        "{result:?}"
+    );
 }
