@@ -1,5 +1,6 @@
 //! The routes that exclude a volume from every backup, and include it again.
 
+use api::message;
 use axum::{
     Extension,
     extract::{Path, State},

@@ -9,7 +9,7 @@ use api::{
 };
 use cluster::apps::{AppChange, Step, copies::Origin, orders::orders};
 
-use super::{Leader, card, facts, harness::assert_contains, pi};
+use super::{Leader, card, harness::assert_contains, pi};
 
 /// Runs the transfer up to its last step, and returns its new copy.
 fn copy_until_it_arrives(leader: &mut Leader) -> Generation {
