@@ -76,40 +76,34 @@ pub enum Item {
         /// The locked package versions.
         lock: Arc<Lock>,
     },
-    /// A function.
+    /// A function without data files. Only read.
     Function(Box<SavedFunction>),
-    /// A function that has or had data files. This is a separate variant so that earlier releases reject it instead of
-    /// losing the files.
+    /// A function. The previous release would not restore its data files if it were written as `function`.
     FunctionWithData(Box<SavedFunction>),
-    /// A protected function. This is a separate variant so that earlier releases reject it instead of restoring the
-    /// function unprotected.
+    /// A protected function. Only read.
     ProtectedFunction(Box<SavedFunction>),
-    /// A namespace that protects all of its functions. This is a separate variant so that earlier releases reject it
-    /// instead of dropping the protection.
+    /// A namespace that protects all of its functions. Only read.
     ProtectedNamespace {
         /// The namespace's name.
         name: String,
         /// The namespace.
         namespace: Arc<Namespace>,
     },
-    /// A lesson that is closed or private, or has tasks. This is a separate variant so that earlier releases reject it
-    /// instead of opening the lesson to everyone.
+    /// A lesson that is closed or private, or has tasks. Only read.
     Class {
         /// The join code.
         code: String,
         /// The class.
         lesson: Arc<Lesson>,
     },
-    /// The namespace of a pupil who has devices, drafts or results. This is a separate variant so that earlier releases
-    /// reject it instead of losing that data.
+    /// The namespace of a pupil who has devices, drafts or results. Only read.
     PupilNamespace {
         /// The namespace's name.
         name: String,
         /// The namespace.
         namespace: Arc<Namespace>,
     },
-    /// The namespace of a pupil whose answers the teacher has reviewed. This is a separate variant so that earlier
-    /// releases reject it instead of losing the reviews.
+    /// The namespace of a pupil whose answers the teacher has reviewed. Only read.
     ReviewedNamespace {
         /// The namespace's name.
         name: String,

@@ -27,12 +27,7 @@ pub use item::{Item, SavedFunction};
 pub use pupils::DisplacedPupils;
 pub use restoration::{Restoration, is_fresh, may_have_been_emptied_since};
 
-use crate::{
-    access::namespaces::Namespace,
-    lessons::Pupil,
-    settings::SavedSetting,
-    state::{State, versions::Release},
-};
+use crate::{access::namespaces::Namespace, settings::SavedSetting, state::State};
 
 /// One formatter per kind of backup item. Each turns a count into text such as "2 functions".
 const KINDS: [fn(usize) -> Message; 8] = [
@@ -118,26 +113,13 @@ impl Item {
 /// Returns everything in `state` that belongs in a backup, in the order in which it is restored.
 pub fn items(state: &State) -> Vec<Item> {
     let settings = SavedSetting::all(state).map(Item::Setting);
-    let namespaces = state.namespaces.iter().map(|(name, namespace)| {
-        let (name, namespace) = (name.clone(), Arc::clone(namespace));
-        let release = namespace.pupil.as_ref().map(Pupil::release);
-        if release >= Some(Release::V0_10) {
-            Item::ReviewedNamespace { name, namespace }
-        } else if namespace.auth_required {
-            Item::ProtectedNamespace { name, namespace }
-        } else if release >= Some(Release::V0_8) {
-            Item::PupilNamespace { name, namespace }
-        } else {
-            Item::Namespace { name, namespace }
-        }
+    let namespaces = state.namespaces.iter().map(|(name, namespace)| Item::Namespace {
+        name: name.clone(),
+        namespace: Arc::clone(namespace),
     });
-    let lessons = state.lessons.iter().map(|(code, lesson)| {
-        let (code, lesson) = (code.clone(), Arc::clone(lesson));
-        if lesson.release() >= Release::V0_8 {
-            Item::Class { code, lesson }
-        } else {
-            Item::Lesson { code, lesson }
-        }
+    let lessons = state.lessons.iter().map(|(code, lesson)| Item::Lesson {
+        code: code.clone(),
+        lesson: Arc::clone(lesson),
     });
     let users = state.users.iter().map(|(name, user)| Item::User {
         name: name.clone(),
@@ -148,14 +130,7 @@ pub fn items(state: &State) -> Vec<Item> {
         value: secret.value.clone(),
     });
     let functions = state.functions.iter().map(|(name, function)| {
-        let item = if state.is_protected(&function.spec) {
-            Item::ProtectedFunction
-        } else if function.source_release() >= Release::V0_8 {
-            Item::FunctionWithData
-        } else {
-            Item::Function
-        };
-        item(Box::new(SavedFunction {
+        Item::FunctionWithData(Box::new(SavedFunction {
             spec: Arc::clone(&function.spec),
             auth_required: state.requires_auth(name.namespace()),
             // Do not back up a replica count that the autoscaler chose, because the load may be different at the time

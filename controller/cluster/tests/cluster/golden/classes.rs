@@ -13,7 +13,7 @@ use cluster::{
     sealed::Sealed,
 };
 
-use super::matches_golden;
+use super::{matches_golden, restores_like_golden};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
@@ -88,13 +88,11 @@ fn classes_match_their_golden_files() {
         state.apply(command(kind, action)).into_result().unwrap();
     }
     matches_golden("state-class", &state);
-    command(
-        "restore",
-        BackupAction::Restore {
-            revision: Revision(42),
-            items: items(&state),
-        },
-    );
+    let restore = BackupAction::Restore {
+        revision: Revision(42),
+        items: items(&state),
+    };
+    restores_like_golden("command-class-restore", Command::by_user("admin", AT, restore));
 
     let secret = (SecretName::new("zoe", "key-2"), Sealed("c2VhbGVk".to_owned()));
     let merge = Merge {

@@ -53,6 +53,18 @@ fn matches_golden<T: Versioned + PartialEq + std::fmt::Debug>(name: &str, value:
     assert_eq!(&golden(env!("CARGO_MANIFEST_DIR"), name, value), value);
 }
 
+/// Checks that the stored `name`, whose items have other names than a backup gives them now, has the effect of `restore`.
+fn restores_like_golden(name: &str, restore: cluster::Command) {
+    let path = format!("{}/tests/golden/{name}.json", env!("CARGO_MANIFEST_DIR"));
+    let stored = api::encoding::versioned::decode(&std::fs::read(path).unwrap()).unwrap();
+    let [stored, written] = [stored, restore].map(|command| {
+        let mut state = cluster::State::default();
+        state.apply(command).into_result().unwrap();
+        state
+    });
+    assert_eq!(stored, written, "{name}");
+}
+
 fn id() -> NodeId {
     NodeId::from_number(1)
 }

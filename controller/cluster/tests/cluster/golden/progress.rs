@@ -88,8 +88,8 @@ fn reviews_match_their_golden_files() {
     matches_golden("state-review", &state);
 
     let mut items = backup::items(&state);
-    items.retain(|item| matches!(item, Item::ReviewedNamespace { .. }));
+    items.retain(|item| matches!(item, Item::Namespace { .. }));
     let revision = state.revision();
     let restore = Command::by_bramble(AT, BackupAction::Restore { revision, items });
-    matches_golden("command-review-restore", &restore);
+    restores_like_golden("command-review-restore", restore);
 }

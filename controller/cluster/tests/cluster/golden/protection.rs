@@ -10,7 +10,7 @@ use cluster::{
     state::command::Expect,
 };
 
-use super::matches_golden;
+use super::{matches_golden, restores_like_golden};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
@@ -91,10 +91,13 @@ fn protection_matches_its_golden_files() {
         &state_after(actions().into_iter().map(|(_, action)| action)),
     );
     for (name, action) in actions() {
-        matches_golden(
-            &format!("command-protection-{name}"),
-            &Command::by_user("ada", AT, action),
-        );
+        let file = format!("command-protection-{name}");
+        let command = Command::by_user("ada", AT, action);
+        if name == "restore" {
+            restores_like_golden(&file, command);
+        } else {
+            matches_golden(&file, &command);
+        }
     }
 }
 
