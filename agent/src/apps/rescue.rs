@@ -32,8 +32,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The time limit for starting the file tool.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The name of the pipe for requests. Each line names a socket beside it. The container of 0.9 has a pipe with another
-/// name, so it is replaced.
+/// The name of the pipe for requests. Each line names a socket beside it. A container without it is replaced.
 const REQUESTS: &str = "requests";
 
 /// Returns the folder that the container sees as `/data`.

@@ -142,8 +142,7 @@ impl Resolved {
         } else {
             settings
         };
-        // Bramble 0.7 cannot confine a container that has `NET_RAW`. After a rollback to 0.7, the suffix makes the
-        // fingerprint differ, so the container is replaced.
+        // Existing containers have this suffix in their labels, and would be replaced without it.
         if service.cap_add.contains(NET_RAW) {
             format!("{settings}-raw")
         } else {

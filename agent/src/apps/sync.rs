@@ -54,8 +54,7 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
             if lease_epoch < epoch {
                 renewed = None;
             }
-            // Retry slowly if there are no apps, because only disks need reporting and an older leader may not have
-            // this route.
+            // Retry slowly if there are no apps, because only disks need reporting.
             let has_apps = shared.host.has_apps();
             sleep(if has_apps { RETRY_DELAY / 4 } else { MAX_WAIT }).await;
             continue;

@@ -198,7 +198,7 @@ for marker in created/*; do [ -e "volumes/${{marker#created/}}" ] || rm -f "$mar
 
 /// Deletes the list of losses of the volume copy in `folder`, durably.
 pub(super) async fn accept_losses(storage: &Storage, folder: &Path) -> Result<(), EngineError> {
-    // The node that unpacked the copy may have run a release that leaves the marks.
+    // The copy may still have its marks.
     let script = format!("{}; rm -f {LIST}; sync -f .", remove_marks());
     storage
         .run_tool("write", folder, &script, &storage.scratch("write")?)

@@ -160,7 +160,7 @@ pub struct FoundCopy {
     pub disk: Option<String>,
     /// The copy's folder.
     pub folder: CopyFolder,
-    /// The copy's label. Releases before 0.10 wrote none.
+    /// The copy's label, if it has one.
     pub label: Option<CopyLabel>,
 }
 

@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, message};
 
-/// The path of the list in a volume copy. Releases before 0.10 take it for the marker of a missing volume, so they do
-/// not start the app either.
+/// The path of the list in a volume copy.
 pub const LIST: &str = "created/.unreadable-files";
 
 /// The size to which the list is padded.

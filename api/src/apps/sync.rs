@@ -105,7 +105,7 @@ pub struct CopyReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_files: Vec<String>,
     /// The volumes that are not mounted by any service in this `version` of the app. `None` until that version has
-    /// started, or if the node runs Bramble 0.7.
+    /// started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unused_volumes: Option<BTreeSet<String>>,
     /// The files that the copy lacks, until an admin accepts their loss.
@@ -145,7 +145,7 @@ pub struct ServiceReport {
     pub reason: Option<Reason>,
     /// The number of restarts.
     pub restarts: u32,
-    /// The crashes after which the service was restarted. Versions before 0.9 omit this field.
+    /// The crashes after which the service was restarted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crashes: Option<Crashes>,
 }
@@ -210,7 +210,7 @@ pub struct AppSyncResponse {
     pub digest: String,
     /// The leader's orders, or `None` if the node already has the current ones.
     pub orders: Option<Orders>,
-    /// The leader's epoch, unless it runs 0.8 or earlier. Nodes ignore a leader that has missed a recovery.
+    /// The leader's epoch. Nodes ignore a leader that has missed a recovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
     /// The names of the nodes that have yet to confirm that the leader missed no recovery. While there are any, apps
@@ -233,8 +233,7 @@ pub struct Orders {
     pub copies: BTreeMap<Generation, Order>,
     /// The routes to all apps, by name.
     pub routes: BTreeMap<String, Route>,
-    /// The names of all nodes. Apps must not use these as host names on the local network. Empty if the leader runs
-    /// 0.7.
+    /// The names of all nodes. Apps must not use these as host names on the local network.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub node_names: BTreeSet<String>,
     /// Every extra name that an app has or had. These never lead to the portal.
@@ -263,7 +262,7 @@ pub struct Order {
     /// The destination of a transfer: the node that may download this volume copy, and the id of that node's new copy.
     /// Controllers may always download the copy.
     pub reader: Option<(NodeId, Generation)>,
-    /// Whether [`Task::Receive`] may end with an incomplete copy. A leader before 0.10 would take it for a complete one.
+    /// Whether [`Task::Receive`] may end with an incomplete copy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allows_losses: bool,
     /// The copy's folder, unless it is named after the copy's id.
@@ -372,7 +371,7 @@ pub struct ServiceRoute {
     pub address: Ipv4Addr,
     /// The ports that are published on every address.
     pub ports: Vec<Port>,
-    /// The ports that are published on one address. They are listed apart, so that a node with 0.10 opens none of them.
+    /// The ports that are published on one address. They are listed apart, so that the previous release opens none of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bound_ports: Vec<Port>,
 }

@@ -245,7 +245,7 @@ pub struct KeptVolumes {
     /// The USB disk that holds the copy. Omitted for the SD card.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<String>,
-    /// The date of the copy's data, in RFC 3339 format. Bramble 0.8 recorded it only for the copy that a rollback uses.
+    /// The date of the copy's data, in RFC 3339 format. It is omitted if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub made_at: Option<String>,
     /// The image that each service ran on this data. If these are unknown, using the copy keeps the app's current images.

@@ -170,7 +170,7 @@ impl Backups {
             items.remove(0);
             warnings.push(message!(
                 "backup.https-only-dropped",
-                "HTTPS only was not restored, because some controllers are older than version 0.11. Turn it on in Settings > HTTPS."
+                "HTTPS only was not restored, because some controllers have not been updated. Turn it on in Settings > HTTPS."
             ));
         }
         let starts = is_new && request.is_everything() && !added.is_empty();

@@ -20,7 +20,7 @@ impl Simulation {
         if self.world.seed < FIRST_SEED {
             return;
         }
-        // The first minutes run as under a leader from before 0.9.
+        // The first minutes run without labels, as a replayed log may.
         if self.second() >= 200 && !self.leader.state.apps().labels_copies() {
             self.propose(AppAction::LabelCopies);
         }

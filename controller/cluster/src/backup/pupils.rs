@@ -2,7 +2,7 @@
 //!
 //! Only the teacher knows whether the current owner is the same child. The backed-up pupil therefore
 //! returns as a separate member of their class, whom the teacher can merge. The items are rewritten before they reach
-//! the log, so older controllers can apply them.
+//! the log, so that applying them decides nothing.
 
 #[cfg(test)]
 mod tests;

@@ -37,8 +37,8 @@ pub fn is_fresh(state: &State) -> bool {
         && state.restoration != Some(Restoration::Over)
 }
 
-/// Whether the bramble may have made a backup at `revision`, and then been emptied. A backup from before 0.11 does not
-/// identify its bramble, so this looks for a removal in the activity list, which may also have overflowed.
+/// Whether the bramble may have made a backup at `revision`, and then been emptied. If a backup does not
+/// identify its bramble, this looks for a removal in the activity list, which may also have overflowed.
 pub fn may_have_been_emptied_since(state: &State, revision: Revision) -> bool {
     // Events from earlier releases have no message ids.
     let is_removal = |event: &Event| {

@@ -70,7 +70,7 @@ fn is_off(flag: &Node) -> bool {
     value.is_some_and(|value| ["false", "no", "n", "off", "0", ""].contains(&value.as_str()))
 }
 
-/// Any value but a clear "no" counts, because 0.9 accepted them all, and a typing error must not open the network.
+/// Any value but a clear "no" counts, because a typing error must not open the network.
 fn is_internal(network: &Node) -> bool {
     network
         .get("internal")

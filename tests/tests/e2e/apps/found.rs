@@ -53,7 +53,7 @@ fn owner_who_reflashes_a_single_pi_gets_the_data_back_from_its_usb_disk() {
         label.contains("bramble/mosquitto") && !label.contains("sesame"),
         "{label}"
     );
-    // Releases before 0.10 wrote no label.
+    // A copy may have no label.
     let unlabelled = folder.with_file_name("older-1.7");
     for part in ["created", "volumes/data"] {
         fs::create_dir_all(unlabelled.join(part)).unwrap();

@@ -129,7 +129,7 @@ fn long_backup() -> Bytes {
     old_backup(42, namespaces)
 }
 
-/// Returns a backup as release 0.10 makes it, with these `records` and then the admin `zoe`.
+/// Returns a backup that does not identify its bramble, with these `records` and then the admin `zoe`.
 fn old_backup(revision: u64, records: impl IntoIterator<Item = Value>) -> Bytes {
     let about = json!({"about": {"bramble": "shed", "at": 1_795_228_830_000_u64, "revision": revision}});
     let zoe = json!({"password_hash": password::hash(OLD_PASSWORD).unwrap(), "role": "admin"});

@@ -260,7 +260,7 @@ impl Change<'_> {
                 if retention == Retention::SetAside {
                     effects.permanent = app.updates.earlier_copy();
                 }
-                // Release 0.8 kept only one copy of a healthy app.
+                // Until copies have labels, a healthy app keeps only one.
                 if copied.is_ok() && retention == Retention::Replace && !apps.labels_copies() {
                     self.forget_earlier(app, effects);
                 }
