@@ -141,8 +141,7 @@ impl Workers {
         outgoing.headers.append(JOB, &job.id);
         if let Some(task) = &job.task {
             outgoing.headers.append(TASK, task);
-            // Older gateways would forward a task header from a client, but they always add a start time. Omitting the
-            // start time therefore proves to the watchdog that this request is a real job item.
+            // Every client's request gets a start time, so omitting it proves to the watchdog that this is a job item.
             outgoing.headers.remove(&[headers::START_TIME]);
         } else if let Some(version) = job.source {
             outgoing.headers.append(VERSION, version.to_string());

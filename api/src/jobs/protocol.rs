@@ -27,7 +27,7 @@ pub struct Start {
     pub caller: Option<FunctionName>,
     /// The request's headers, which identify the user if the client is not a function.
     pub headers: Vec<(String, String)>,
-    /// The client's address. Nodes before 0.8 do not send it.
+    /// The client's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
     /// The maximum number of nodes.
@@ -79,7 +79,7 @@ pub struct Ticket {
     /// The name of the caller that passed the access check, if the function is protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admitted: Option<String>,
-    /// What the job's access relies on. Release 0.10 neither sets nor returns it.
+    /// What the job's access relies on. The previous release neither sets nor returns it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub basis: Option<Basis>,
 }

@@ -1,7 +1,7 @@
 //! Sends several quick items of `bramble.map` to a worker in one call, because a call's overhead can exceed an item's
 //! run time.
 //!
-//! A worker opts in with a parameter in its response's content type, so older workers never get a batch. The request
+//! A worker opts in with a parameter in its response's content type, as long as its items are quick. The request
 //! has one item per line. The worker may stop early, and responds with a line for each item that it has run: the
 //! milliseconds since it began the batch, a space, and the result.
 

@@ -33,7 +33,7 @@ fn check(state: &State, ticket: &Ticket, now: Timestamp) -> Result<(), Denial> {
     if let Some(policy) = &policy {
         policy.check_admitted(ticket.admitted.as_deref())?;
     }
-    // Release 0.10 does not record what a job relies on.
+    // The previous release does not record what a job relies on.
     let Some(basis) = &ticket.basis else { return Ok(()) };
     let identity = identify(state, &ticket.starter, basis, now)?;
     if let Some(policy) = &policy {

@@ -34,7 +34,7 @@ function lookUp(file, name) {
 
 class Task {
   table = new Writer(TASK, (value) => this.#describe(value));
-  /** Whether the caller runs the items that workers refuse. It does if the program has no simple way to avoid the refusal. */
+  /** Whether the caller runs the items that workers refuse, instead of failing them (docs/functions/javascript.md). */
   mayRunInCaller = false;
   /** The number of arguments that the function can see. */
   arity;

@@ -38,7 +38,7 @@ pub(super) const JOB: Name = Name::new("x-bramble-job");
 /// job.
 pub(super) const TASK: Name = Name::new("x-bramble-task");
 
-/// A header that every gateway adds to client requests, even older gateways that do not strip [`TASK`].
+/// A header that every gateway adds to client requests. It exposes a forged [`TASK`] that was not removed.
 const START_TIME: Name = Name::new("x-start-time");
 
 /// The node's address on this container's network.
