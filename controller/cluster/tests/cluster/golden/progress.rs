@@ -14,7 +14,7 @@ use cluster::{
     state::command::Expect,
 };
 
-use super::{matches_golden, source, spec};
+use super::{matches_golden, restores_like_golden, source, spec};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
