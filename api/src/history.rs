@@ -12,7 +12,7 @@ use crate::{
 
 /// The path prefix for fetching a [`HistoryCopy`] on the node-to-node port. Append the `until` value from this leader's
 /// previous response, or 0 for the first request. The status is 204 if there are no new samples, and 404 if the node is
-/// a follower or runs an older version.
+/// a follower.
 pub const HISTORY_PREFIX: &str = "/v1/history/";
 
 /// Run-length encoded samples, oldest first, as pairs of repeat count and sample. `None` marks a gap.

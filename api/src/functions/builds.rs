@@ -57,8 +57,8 @@ impl Versioned for BuildEvent {
     const VERSION: u32 = 1;
 }
 
-/// The translation id of a failure message. The id is sent in the JSON envelope, because older versions accept only a
-/// plain string as the failure in the body.
+/// The translation id of a failure message. The id is sent in the JSON envelope, because the failure in the body is a
+/// plain string.
 #[derive(Deserialize)]
 struct FailureId {
     failed_i18n: MessageId,

@@ -38,7 +38,7 @@ pub struct LogsRequest {
     /// Whether to follow the log.
     #[serde(default)]
     pub follow: bool,
-    /// Tells the function from earlier ones with the same name. Controllers before 0.9 omit it.
+    /// Tells the function from earlier ones with the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<FunctionIdentity>,
 }

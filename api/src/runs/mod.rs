@@ -94,7 +94,7 @@ pub struct CheckRun {
     /// The name and text of a file that is replaced for this run only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replacement: Option<(String, String)>,
-    /// Files that have other contents for this run only, or are absent (`None`). Release 0.8 ignores them.
+    /// Files that have other contents for this run only, or are absent (`None`).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, Option<DataFile>>,
 }
@@ -170,7 +170,7 @@ pub enum Operation {
         /// The limits that an admin has set for console runs.
         limits: RunLimits,
         /// The check's settings, if this run is one of a task's checks. A run of the model answer uses only their
-        /// replacement, and release 0.8 treats it as a check without input.
+        /// replacement.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         check: Option<Box<CheckRun>>,
     },

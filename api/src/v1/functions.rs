@@ -31,7 +31,7 @@ pub struct Function {
     /// The OpenFaaS fields.
     #[serde(flatten)]
     pub status: FunctionStatus,
-    /// The function's version. Replicas of older versions are replaced. Bramble 0.1 reports 0.
+    /// The function's version. Replicas of older versions are replaced.
     #[serde(default)]
     pub version: u64,
     /// The previous version, if it serves because the latest update does not work. `sentences` gives the reason.
@@ -175,7 +175,7 @@ pub struct Placement {
     #[schemars(!flatten, with = "Message")]
     pub reason: Message,
     /// The replica's state in its node's memory. An unloaded replica is still `ready`, because a call loads it.
-    /// Omitted if it is unknown, as it is on nodes before 0.9.
+    /// Omitted if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub residence: Option<Residence>,
     /// The reason why the replica cannot load, if one is known.

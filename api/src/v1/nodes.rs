@@ -59,7 +59,7 @@ pub struct Node {
     /// The available memory. Omitted until the node has reported to the current leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_available_bytes: Option<u64>,
-    /// The uses of the memory. Omitted until the node has reported to the current leader, and for nodes before 0.9.
+    /// The uses of the memory. Omitted until the node has reported to the current leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_use: Option<MemoryUse>,
     /// The number of CPU cores.

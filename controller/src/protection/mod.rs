@@ -13,7 +13,6 @@ use api::{
         CALL_KEY_HEADER, CALLBACK_HEADER, Denial, IDENTIFY_PREFIX, Identity, is_credential, token_in,
     },
 };
-use cluster::protection::is_enforced_by;
 use http::{HeaderMap, HeaderName, Method, StatusCode, header::AUTHORIZATION};
 
 use crate::{
@@ -82,11 +81,11 @@ impl Protection {
         let Some(policy) = state.policy(function) else {
             return Ok(None);
         };
-        // Reject calls that arrive through an older node. Such a node does not remove the headers that identify the
+        // Reject calls that arrive through a node that is too old. It may not remove the headers that identify the
         // calling function or address, so a client could forge them.
         if sender
             .node
-            .is_some_and(|id| !state.node(id).is_some_and(|node| is_enforced_by(&node.facts)))
+            .is_some_and(|id| state.node(id).is_none_or(|node| node.facts.is_too_old()))
         {
             return Err(Denial::OutdatedNode);
         }

@@ -7,7 +7,7 @@ use api::{
     runs::{CheckRun, NewRun, Operation, RunKey, StartedRun},
 };
 use cluster::{
-    runs::{check_access, check_examples_work, choose},
+    runs::{check_access, choose},
     views::problem,
 };
 use gateway::Delay;
@@ -118,7 +118,7 @@ impl Runs {
     /// Returns the replica to run on, or `None` if the caller should wait for one to start.
     fn choose_replica(&self, function: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, ApiError> {
         let state = self.bramble.state();
-        let place = choose(&state, function).map_err(ApiError::conflict)?;
+        let place = choose(&state, function);
         if place.is_none()
             && let Some(problem) = problem(
                 &state,
@@ -140,9 +140,6 @@ impl Runs {
         run: NewRun,
         check: Option<&CheckRun>,
     ) -> Result<StartedRun, ApiError> {
-        if check.is_some_and(|check| check.draw.is_some()) {
-            check_examples_work(&self.bramble.state(), node).map_err(ApiError::conflict)?;
-        }
         let key = RunKey {
             id: format!("{node}-{:016x}", fastrand::u64(..)),
             user: user.to_owned(),

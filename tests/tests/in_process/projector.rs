@@ -46,7 +46,6 @@ fn projector_link_gives_limited_access_and_can_be_revoked() {
         [
             "class",
             "functions",
-            "lessons",
             "median_ms",
             "open_classes",
             "pis",

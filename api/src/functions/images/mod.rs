@@ -178,7 +178,7 @@ pub struct HeldImage {
     /// The largest memory page size that the image's program supports, in bytes. `None` if it has not been checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<u32>,
-    /// The kind of `HEALTHCHECK` that the image has, if any. Nodes before version 0.8 omit this field.
+    /// The kind of `HEALTHCHECK` that the image has, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health_check: Option<HealthCheckKind>,
 }

@@ -15,7 +15,7 @@ use crate::{
         source::Source,
         spec::{FunctionSpec, Resources, SpecError},
     },
-    units::{Cpu, Memory, QuantityError, Timestamp, Written},
+    units::{Cpu, Memory, Timestamp, Written},
 };
 
 pub use namespace::FunctionNamespace;
@@ -126,28 +126,9 @@ pub struct FunctionResources {
 /// The minimum amount of memory. A smaller value almost certainly means that the user forgot the unit.
 const MIN_MEMORY: Memory = Memory::from_mib(1);
 
-/// The units of memory and CPU that every version of this program reads.
-const MEMORY_UNITS: [&str; 9] = ["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
-const CPU_UNITS: [&str; 2] = ["", "m"];
-
-/// Parses an amount, or returns `None` if `text` is empty. If the amount has an exponent, or a unit that is not in
-/// `units`, it is reformatted so that nodes running older versions can read it.
-fn amount<T>(text: &str, units: &[&str]) -> Result<Option<Written<T>>, QuantityError>
-where
-    T: FromStr<Err = QuantityError>,
-    Written<T>: From<T>,
-{
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let unit = text
-        .trim()
-        .trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    Ok(Some(if units.contains(&unit) {
-        text.parse()?
-    } else {
-        text.parse::<T>()?.into()
-    }))
+/// Parses an amount, or returns `None` if `text` is empty.
+fn amount<T: FromStr>(text: &str) -> Result<Option<T>, T::Err> {
+    (!text.is_empty()).then(|| text.parse()).transpose()
 }
 
 impl FunctionResources {
@@ -169,9 +150,8 @@ impl FunctionResources {
             ("requests.memory", "requests.cpu")
         };
         let invalid = |field| move |source| SpecError::Quantity { field, source };
-        let memory: Option<Written<Memory>> =
-            amount(&self.memory, &MEMORY_UNITS).map_err(invalid(memory_field))?;
-        let cpu: Option<Written<Cpu>> = amount(&self.cpu, &CPU_UNITS).map_err(invalid(cpu_field))?;
+        let memory: Option<Written<Memory>> = amount(&self.memory).map_err(invalid(memory_field))?;
+        let cpu: Option<Written<Cpu>> = amount(&self.cpu).map_err(invalid(cpu_field))?;
         let bytes = memory.as_ref().map(|memory| memory.value);
         if let Some(memory) = bytes.filter(|memory| *memory > Memory::ZERO && *memory < MIN_MEMORY) {
             return Err(SpecError::TooLittleMemory {
@@ -476,13 +456,13 @@ mod tests {
     }
 
     #[test]
-    fn resource_limits_are_reformatted_for_older_nodes() {
+    fn resource_limits_keep_their_spelling() {
         let deployment: FunctionDeployment = serde_json::from_str(
             r#"{"service":"env","image":"x","limits":{"memory":"1.28e8","cpu":"250000u"}}"#,
         )
         .unwrap();
         let limits = FunctionSpec::check(&deployment, "").unwrap().limits.unwrap();
-        assert_eq!(limits.memory.unwrap().text(), "128000000");
-        assert_eq!(limits.cpu.unwrap().text(), "250m");
+        assert_eq!(limits.memory.unwrap().text(), "1.28e8");
+        assert_eq!(limits.cpu.unwrap().text(), "250000u");
     }
 }

@@ -109,8 +109,7 @@ pub struct RunFiles {
     /// Whether the program failed or was stopped, possibly while it was rewriting a file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub failed: bool,
-    /// The files that a killed program left empty. They are not in `changes`, because a 0.8 leader would store them
-    /// without keeping the previous contents.
+    /// The files that a killed program left empty. They are not in `changes`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub emptied: BTreeSet<String>,
     /// Whether some files were too large or unreadable. The leader reports that, and sets the others aside.
@@ -141,7 +140,7 @@ impl Versioned for RunFiles {
     const NEWEST: u32 = 2;
     const EXACT: bool = true;
 
-    /// A 0.8 leader must refuse a part of a run's files, because it would store that part over the current files.
+    /// A part of a run's files has its own version, because it must never be stored over the current files.
     fn version(&self) -> u32 {
         if self.lost && !self.changes.is_empty() {
             Self::NEWEST

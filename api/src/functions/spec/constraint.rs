@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn legacy_constraint_spellings_are_accepted() {
+    fn all_constraint_spellings_are_accepted() {
         for text in ["node.platform.os == linux", "kubernetes.io/os=linux", "os=linux"] {
             let constraint = Constraint::parse(text).unwrap();
             assert_eq!(

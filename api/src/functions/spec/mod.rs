@@ -302,14 +302,6 @@ impl FunctionSpec {
         (self.memory_limit()? > limit).then_some(limit)
     }
 
-    /// Raises the memory limit to Docker's minimum if necessary. Agents before version 0.7 would pass a smaller limit
-    /// to Docker unchanged.
-    pub fn raise_memory_limit(&mut self) {
-        if self.too_small_memory_limit().is_some() {
-            self.limits.get_or_insert_default().memory = Some(MIN_MEMORY_LIMIT.into());
-        }
-    }
-
     /// Returns a replica's CPU limit, if set.
     pub fn cpu_limit(&self) -> Option<Cpu> {
         self.limits.as_ref()?.cpu.as_ref().map(|c| c.value)

@@ -19,9 +19,8 @@ impl FunctionSpec {
         self.annotations.contains_key(AUTH) || self.annotations.contains_key(ALLOW)
     }
 
-    /// Returns the function's access policy, or `None` if anyone may call it. An annotation may be invalid, because
-    /// earlier releases stored annotations without validating them. An invalid value keeps the function protected and
-    /// grants nobody access.
+    /// Returns the function's access policy, or `None` if anyone may call it. A stored annotation may be invalid. Such a
+    /// value keeps the function protected and grants nobody access.
     pub fn call_policy(&self, namespace_requires_auth: bool) -> Option<Policy> {
         if !namespace_requires_auth && !self.is_protected() {
             return None;
@@ -43,7 +42,7 @@ impl FunctionSpec {
         StrayRule::in_settings(&self.annotations, &self.labels, &self.env)
     }
 
-    /// Refuses stray rules, except those that the spec being `edited` already has, because earlier releases stored them.
+    /// Refuses stray rules, except those that the spec being `edited` already has.
     ///
     /// # Errors
     /// Returns the first new stray rule.

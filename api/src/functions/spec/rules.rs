@@ -1,7 +1,7 @@
 //! Decides which rules a function keeps when its settings are replaced.
 //!
 //! Leaving something out never widens access: a limit stays until an explicit value lifts it. Those values are never
-//! stored, because earlier releases treat a function with any access annotation as protected.
+//! stored, because the previous release treats a function with any access annotation as protected.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -163,7 +163,7 @@ fn first_invalid(
 }
 
 /// Returns a warning for each unknown `bramble.*` key, and for each label that should be an annotation or vice versa.
-/// These mistakes are only warnings, because earlier releases accepted them. The `stray` access rules come first.
+/// These mistakes do not stop a deployment. The `stray` access rules come first.
 pub(super) fn ignored(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,

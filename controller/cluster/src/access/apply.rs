@@ -224,7 +224,7 @@ impl Change<'_> {
         let session = Session {
             user,
             opened: Revision(self.revision),
-            // Store the time only if a client is given, to match older versions, which recorded neither.
+            // Store the time only if a client is given, because replaying stored log entries relies on that.
             at: client.is_some().then_some(self.at),
             client: client.unwrap_or_default(),
         };

@@ -13,7 +13,7 @@ use crate::{
     AccessAction, Action,
     access::shares::Shares,
     lessons::Pupil,
-    state::{State, command::Expect, versions::controllers_without},
+    state::{State, command::Expect},
 };
 
 /// The maximum number of namespaces, which is enough for one per pupil in a school.
@@ -112,9 +112,7 @@ impl State {
 
 /// Returns the action that stores the default namespace in the state, if one of its functions has restricted egress.
 ///
-/// Versions 0.6 and 0.7 ignore a function's egress rules until its namespace is stored. Storing the namespace makes
-/// nodes restart the replicas that those versions started without restrictions. It also keeps the rules in force if a
-/// 0.6 or 0.7 controller becomes the leader again.
+/// Until the namespace is stored, such replicas may be running without restrictions. Storing it makes nodes restart them.
 ///
 /// Do not propose the action while a user's change is in progress, because it could overwrite an admin's change to the
 /// default namespace.
@@ -127,16 +125,14 @@ pub fn enforce_default_egress(state: &State) -> Option<Action> {
         .filter(|function| function.spec.name.namespace() == DEFAULT_NAMESPACE)
         .flat_map(|function| function.older.values().chain([&function.spec]));
     specs.find(|spec| state.egress_limit(spec).is_some())?;
-    let action = Action::Access(AccessAction::PutNamespace {
+    Some(Action::Access(AccessAction::PutNamespace {
         name: DEFAULT_NAMESPACE.to_owned(),
         namespace: Arc::unwrap_or_clone(default_namespace()),
         expect: Expect::Present,
-    });
-    controllers_without(state, &action).is_empty().then_some(action)
+    }))
 }
 
-/// Returns the namespace that every bramble has. As in earlier versions, its egress is unrestricted until an admin
-/// changes it.
+/// Returns the namespace that every bramble has. Its egress is unrestricted until an admin changes it.
 fn default_namespace() -> Arc<Namespace> {
     Arc::new(Namespace {
         egress: Egress::ALL,

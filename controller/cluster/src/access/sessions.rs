@@ -44,7 +44,7 @@ pub struct Session {
     /// The client that opened the session, such as "Firefox on Android".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client: String,
-    /// When the session was opened. `None` for sessions from older versions, which did not record the time.
+    /// When the session was opened, if that was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
 }

@@ -72,7 +72,7 @@ pub enum FunctionAction {
         /// The function.
         name: FunctionName,
     },
-    /// The action with which earlier versions stored image metadata. It no longer has any effect.
+    /// Has no effect, but stored logs contain it.
     PutImageFacts {
         /// The image name that functions use.
         image: String,

@@ -87,8 +87,7 @@ impl Change<'_> {
                 image
             ),
         };
-        // Update the route now, so that making a function private does not wait for new replicas. Older controllers
-        // compute the same result, because a public port is never set while they are members.
+        // Update the route now, so that making a function private does not wait for new replicas.
         let has_port = self.state.settings.gateway.public_port.is_some();
         if before.is_none_or(|before| has_port && before.spec.is_public() != is_public) {
             self.route_changed(&name);

@@ -56,8 +56,7 @@ pub struct Function {
     /// The source code of the versions in `older`. Versions that run an image have no entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_sources: BTreeMap<u64, Arc<SourceVersion>>,
-    /// The egress rules that the versions in `older` had before their namespace's egress changed. Controllers of
-    /// release 0.1 ignore this field and change all replicas at once.
+    /// The egress rules that the versions in `older` had before their namespace's egress changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_egress: BTreeMap<u64, Egress>,
     /// The version that worked before the latest update, until that has proved itself.

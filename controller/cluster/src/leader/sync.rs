@@ -166,7 +166,6 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
             if state.idle_limit(&spec).is_some() {
                 spec.allow_sleep();
             }
-            spec.raise_memory_limit();
             match share(state, spec.name.namespace(), Resource::Logs) {
                 u64::MAX => spec.labels.remove(LOG_SHARE_LABEL),
                 share => spec.labels.insert(LOG_SHARE_LABEL.to_owned(), share.to_string()),

@@ -63,8 +63,7 @@ pub enum LessonAction {
         /// Whether to keep the pupils' namespaces and their contents.
         keep: bool,
     },
-    /// Like [`Self::StartLesson`], for a class with more settings. This is a separate variant so that earlier releases reject it
-    /// instead of ignoring them.
+    /// Start a class. This has the same effect as [`Self::StartLesson`], which stored logs contain.
     StartClass {
         /// The code that pupils use to join the class.
         code: String,

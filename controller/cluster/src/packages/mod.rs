@@ -2,8 +2,7 @@
 //! the exact wheels for a set of requirements.
 //!
 //! Locks are looked up by a key derived from `requirements.txt`, so functions with the same requirements share a lock,
-//! and stored source code needs no reference to it. A function whose requirements have no lock runs without packages,
-//! as it did in 0.6.
+//! and stored source code needs no reference to it. A function whose requirements have no lock runs without packages.
 //!
 //! The controller runs pip and stores the files (docs/internals/architecture.md#runtimes).
 

@@ -1,9 +1,6 @@
 use std::time::Duration;
 
-use api::{
-    FunctionName, Revision, encoding::versioned::Versioned as _, functions::source::Runtime,
-    packages::PythonFacts,
-};
+use api::{FunctionName, Revision, functions::source::Runtime, packages::PythonFacts};
 
 use super::{
     limits::{Allowances, Work, admit},
@@ -13,11 +10,8 @@ use crate::{
     Action, BackupAction, FunctionAction,
     access::{permissions, permissions::Role},
     backup,
-    placement::{
-        packages::{outdated, targets},
-        schedule::Reason,
-    },
-    state::{command::Expect, versions::controllers_without},
+    placement::{packages::targets, schedule::Reason},
+    state::command::Expect,
     testing::{World, bramble, moment, name, pi, refused, spec},
 };
 
@@ -139,23 +133,6 @@ fn unresolved_requirements_do_not_restrict_placement() {
         .scaled("game", 2)
         .settled();
     assert_eq!(world.spread("game"), [(1, 1), (2, 1)]);
-    assert_eq!(world.state.version(), 3);
-}
-
-#[test]
-fn package_actions_require_updated_controllers() {
-    let old = bramble().node_with(1, 924, |facts| "0.6.0".clone_into(&mut facts.version));
-    assert_eq!(outdated(&old.state, &spec("game")).len(), 1);
-    let index = PackageAction::SetPackageIndex {
-        index: Some(Index {
-            shown: Vec::new(),
-            urls: Sealed::default(),
-        }),
-    };
-    for action in [lock("game", "dice", "aarch64", 1), upload("dice"), index] {
-        assert_eq!(controllers_without(&old.state, &action.clone().into()).len(), 1);
-        assert_eq!(mixed().does(action).state.version(), 6);
-    }
 }
 
 #[test]

@@ -158,11 +158,6 @@ impl Problems {
         *self == Self::default()
     }
 
-    /// Whether an admin has set anything that a release before 0.8 would lose.
-    pub fn is_configured(&self) -> bool {
-        self.receiver.is_some() || self.heartbeat.is_some() || !self.muted.is_empty()
-    }
-
     /// Returns the notices to send in the next message. One message never mixes new and resolved problems, and notices
     /// about the same problem are sent in order.
     pub fn next_message(&self) -> Vec<Notice> {

@@ -32,12 +32,12 @@ pub enum ProtectionAction {
     },
     /// Withdraw the grants to users and namespaces that do not exist.
     RevokeUnclaimedGrants {},
-    /// Remove a function, and retain who could call it. Unlike `RemoveRestrictedFunction`, release 0.10 can read this.
+    /// Remove a function, and retain who could call it. The previous release can read this.
     RemoveProtectedFunction {
         /// The function.
         name: FunctionName,
     },
-    /// Forget the rules of removed functions. Only releases before 0.11 propose this.
+    /// Forget the rules of removed functions. Only the previous release proposes this.
     ForgetRules {
         /// The revision of the last removal to forget.
         up_to: Revision,

@@ -99,7 +99,7 @@ impl Change<'_> {
     }
 
     /// Resends the complete routes, because they include the tokens. Also resends the desired replicas to the affected
-    /// nodes, because nodes on older versions must stop newly protected replicas.
+    /// nodes, because protection changes a replica's egress.
     fn resend(&mut self, is_affected: impl Fn(&FunctionName) -> bool) {
         let replicas = self
             .state

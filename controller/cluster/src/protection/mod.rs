@@ -1,5 +1,4 @@
-//! Derives the access rules of protected functions and the identities of their callers. Neither is sent to nodes that
-//! run an older version.
+//! Derives the access rules of protected functions and the identities of their callers.
 
 mod action;
 mod apply;
@@ -11,8 +10,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    FunctionName, FunctionSpec, NodeFacts, SessionId,
-    leader::sync::Orders,
+    FunctionName, FunctionSpec, SessionId,
     protection::{Identity, KnownToken, Policy},
 };
 
@@ -21,7 +19,7 @@ use crate::{
         permissions::{Permission, check_class, may_use_tokens},
         tokens,
     },
-    state::{State, versions::Release},
+    state::State,
 };
 
 pub use action::ProtectionAction;
@@ -162,34 +160,5 @@ impl State {
             .chain(self.retained.tokens.keys().cloned())
             .filter(|name| granted.contains(name))
             .collect()
-    }
-
-    /// Whether `spec` restricts its callers but `node` is too old to enforce the restriction.
-    pub(crate) fn would_expose(&self, node: &NodeFacts, spec: &FunctionSpec) -> bool {
-        self.is_protected(spec) && !is_enforced_by(node)
-    }
-}
-
-/// Whether `node` runs a version that enforces access rules for function calls.
-pub fn is_enforced_by(node: &NodeFacts) -> bool {
-    Release::of(&node.version) >= Release::V0_8
-}
-
-/// Removes protected functions and tokens from the leader's orders if `node` is too old to enforce access rules.
-pub(crate) fn withhold(state: &State, node: &NodeFacts, orders: &mut Orders) {
-    if is_enforced_by(node) {
-        return;
-    }
-    if let Some(desired) = &mut orders.desired {
-        desired.retain(|_, replica| state.policy(&replica.spec.name).is_none());
-    }
-    if let Some(routes) = &mut orders.routes {
-        routes.tokens.clear();
-        routes.functions.retain(|_, route| route.policy.is_none());
-    }
-    if let Some(changes) = &mut orders.route_changes {
-        for route in changes.functions.values_mut() {
-            route.take_if(|route| route.policy.is_some());
-        }
     }
 }

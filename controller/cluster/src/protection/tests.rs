@@ -1,14 +1,14 @@
-use api::{Egress, SessionId, Timestamp, leader::sync::SyncRequest};
+use api::{Egress, SessionId, Timestamp};
 use proptest::prelude::*;
 
 use crate::{
     AccessAction, Action, BackupAction, FunctionAction,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
     backup,
-    leader::sync::{desired, orders_now},
+    leader::sync::desired,
     placement::routes::{route_changes, routes},
     state::command::Expect,
-    testing::{bramble, name, pi, put, report},
+    testing::{bramble, name, pi, put},
 };
 
 const DOOR: &str = r#"door,"annotations":{"bramble.auth":"required"}"#;
@@ -36,38 +36,10 @@ pub(super) fn token(user: &str) -> Action {
 }
 
 #[test]
-fn an_older_node_gets_no_protected_routes_replicas_or_tokens() {
-    let world = bramble()
-        .current_node(1)
-        .node_with(2, 924, |facts| facts.version = "0.7.0".to_owned());
-    let world = world
-        .user("anna", Role::Admin, None)
-        .does(token("anna"))
-        .deployed("door")
-        .scaled("door", 2)
-        .settled();
-    assert_eq!(world.spread("door"), [(1, 1), (2, 1)]);
-    let request = report(&world.state, 2);
-
-    let world = world.deployed(DOOR);
-    let orders = orders_now(&world.state, pi(2), &request).unwrap();
-    let sent = orders.routes.unwrap();
-    assert!(orders.desired.unwrap().is_empty() && sent.functions.is_empty() && sent.tokens.is_empty());
-
-    let request = SyncRequest {
-        accepts_route_changes: true,
-        ..report(&world.state, 2)
-    };
-    let world = world.settled();
-    assert_eq!(world.spread("door"), [(1, 2)]);
-    let changes = orders_now(&world.state, pi(2), &request)
-        .unwrap()
-        .route_changes
-        .unwrap();
-    assert_eq!(changes.functions[&name("door")], None);
-    for replica in desired(&world.state, pi(1)).into_values() {
-        assert_eq!(replica.egress, Some(Egress::isolated()));
-    }
+fn replica_of_a_protected_function_gets_an_isolated_network() {
+    let world = bramble().nodes(1).deployed(DOOR).settled();
+    let (_, replica) = desired(&world.state, pi(1)).pop_first().unwrap();
+    assert_eq!(replica.egress, Some(Egress::isolated()));
 }
 
 #[test]

@@ -136,8 +136,8 @@ impl Queue {
 }
 
 impl CallBatch {
-    /// Returns each namespace in the batch, with its number of calls and its share of the file size. Only batches
-    /// written before version 0.7 have more than one namespace.
+    /// Returns each namespace in the batch, with its number of calls and its share of the file size. New batches have only one
+    /// namespace, but stored ones may have several.
     pub(crate) fn namespaces(&self) -> impl Iterator<Item = (&str, u64, u64)> {
         let mut counts = BTreeMap::<&str, u64>::new();
         for call in self.calls.values() {

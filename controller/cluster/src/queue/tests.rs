@@ -262,7 +262,7 @@ fn oldest_dead_letter_is_dropped_at_the_limit() {
 fn new_dead_letter_evicts_one_dead_letter_from_the_same_namespace() {
     let calls = [vec!["env.ben"], vec!["env.ada"; 101]].concat();
     let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".into())).collect();
-    // Version 0.6 kept more dead letters than a pupil's share allows.
+    // A stored state may have more dead letters than a pupil's share allows.
     let earlier = QueueAction::settle([].into(), fail(0..101));
     let world = bramble()
         .class(&["ada", "ben"])

@@ -12,7 +12,7 @@ use api::{
 
 use crate::{
     access::permissions::{Permission, allows},
-    state::{State, versions::Release},
+    state::State,
     time::Moment,
 };
 
@@ -114,43 +114,10 @@ fn eviction(state: &State, report: &Report) -> Option<Message> {
 }
 
 /// Chooses the replica for a console run. Returns `None` while no replica of the function's current version is ready.
-///
-/// # Errors
-/// If all ready replicas are on nodes that are too old to support consoles.
-pub fn choose(state: &State, name: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, Message> {
-    let version = state.function(name).map(|function| function.version);
-    let mut result = Ok(None);
-    for (id, replica) in state.replicas_of(name) {
-        let is_ready = Some(replica.version) == version && state.is_serving(replica);
-        let Some(node) = state
-            .node(replica.node)
-            .filter(|node| is_ready && !node.is_evacuating())
-        else {
-            continue;
-        };
-        if Release::of(&node.facts.version) >= Release::V0_8 {
-            return Ok(Some((id, replica.node)));
-        }
-        result = Err(message!(
-            "runs.needs-update",
-            "the console needs version 0.8 on the function's Pi; update {name} first",
-            name = node.facts.name
-        ));
-    }
-    result
-}
-
-/// Checks that `node` reports what an example needs. An older one would ignore random numbers, drawings and pins.
-///
-/// # Errors
-/// If it has to be updated first.
-pub fn check_examples_work(state: &State, node: NodeId) -> Result<(), Message> {
-    match state.node(node) {
-        Some(node) if Release::of(&node.facts.version) < Release::V0_10 => Err(message!(
-            "checks.needs-update",
-            "checks that compare with the model answer need version 0.10 on the function's Pi; update {name} first",
-            name = node.facts.name
-        )),
-        _ => Ok(()),
-    }
+pub fn choose(state: &State, name: &FunctionName) -> Option<(ReplicaId, NodeId)> {
+    let version = state.function(name)?.version;
+    state.replicas_of(name).find_map(|(id, replica)| {
+        let is_ready = replica.version == version && state.is_serving(replica);
+        (is_ready && !state.node(replica.node)?.is_evacuating()).then_some((id, replica.node))
+    })
 }

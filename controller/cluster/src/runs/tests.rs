@@ -4,9 +4,9 @@ use crate::{
     testing::{World, bramble, moment, name},
 };
 
-fn class(version: &str) -> World {
+fn class() -> World {
     bramble()
-        .node_with(1, 1024, |facts| facts.version = version.to_owned())
+        .node_with(1, 1024, |_| {})
         .user("teacher", Role::Admin, None)
         .lesson(&["ada", "ben"])
         .deployed("game.ada")
@@ -22,7 +22,7 @@ fn key(user: &str, number: usize) -> RunKey {
 }
 
 fn report(state: &State, key: RunKey, ended: bool) -> Report {
-    let (replica, _) = choose(state, &key.function).unwrap().unwrap();
+    let (replica, _) = choose(state, &key.function).unwrap();
     Report {
         key,
         replica,
@@ -33,7 +33,7 @@ fn report(state: &State, key: RunKey, ended: bool) -> Report {
 
 #[test]
 fn only_users_who_may_change_a_function_get_its_console() {
-    let state = class("0.8.0").build();
+    let state = class().build();
     let allowed =
         ["ada", "teacher", "ben", "nobody"].map(|user| check_access(&state, user, &name("game.ada")).is_ok());
     assert_eq!(allowed, [true, true, false, false]);
@@ -41,7 +41,7 @@ fn only_users_who_may_change_a_function_get_its_console() {
 
 #[test]
 fn runs_count_towards_the_user_limit_until_they_end_or_expire() {
-    let (state, mut runs) = (class("0.8.0").build(), ActiveRuns::default());
+    let (state, mut runs) = (class().build(), ActiveRuns::default());
     for number in 0..USER_SHARE {
         assert_eq!(
             runs.report(&state, &report(&state, key("ada", number), false), moment(0)),
@@ -59,19 +59,13 @@ fn runs_count_towards_the_user_limit_until_they_end_or_expire() {
 
 #[test]
 fn a_run_stops_when_its_function_is_switched_off_or_its_node_is_drained() {
-    let report = report(&class("0.8.0").state, key("ada", 0), false);
+    let report = report(&class().state, key("ada", 0), false);
     let reason = |world: World| ActiveRuns::default().report(&world.state, &report, moment(0));
     assert!(
-        reason(class("0.8.0").scaled("game.ada", 0))
+        reason(class().scaled("game.ada", 0))
             .unwrap()
             .contains("switched off")
     );
-    assert!(reason(class("0.8.0").drained(1)).unwrap().contains("drained"));
-    assert_eq!(reason(class("0.8.0").scaled("game.ada", 2).settled()), None);
-}
-
-#[test]
-fn run_on_an_outdated_node_is_refused() {
-    let refusal = choose(&class("0.7.0").state, &name("game.ada")).unwrap_err();
-    assert!(refusal.contains("needs version 0.8"), "{refusal}");
+    assert!(reason(class().drained(1)).unwrap().contains("drained"));
+    assert_eq!(reason(class().scaled("game.ada", 2).settled()), None);
 }

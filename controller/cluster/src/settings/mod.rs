@@ -49,8 +49,7 @@ pub(crate) struct Settings {
     pub(crate) run_limits: RunLimits,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) local_name: Option<LocalName>,
-    /// Whether the node that created the bramble allowed automatic renaming. A 0.7 controller drops this flag, which
-    /// only disables automatic renaming.
+    /// Whether the node that created the bramble allowed automatic renaming.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) may_rename: bool,
 }

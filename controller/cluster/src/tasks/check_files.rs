@@ -74,7 +74,7 @@ pub fn to_reset(state: &State, name: &FunctionName) -> BTreeMap<String, Option<O
             let (file, text) = (DataFile::of(text.as_bytes()), Some(text.clone()));
             hashes.contains(&file.sha256).then_some(Original { file, text })
         });
-        // Release 0.8 recorded no origins, so a file without one may be an upload.
+        // A file without an origin may be an upload.
         let is_from_run = origins::find(function, &path).is_some();
         if saved.is_some() || (is_from_run && hashes.iter().all(|hash| *hash == empty)) {
             files.insert(path, saved);

@@ -10,11 +10,7 @@ use api::{
     message,
 };
 
-use crate::{
-    functions::Function,
-    leader::memory::LeaderMemory,
-    state::{State, versions::Release},
-};
+use crate::{functions::Function, leader::memory::LeaderMemory, state::State};
 
 /// Returns advice if the function's health check setting does not match its image. Unless the image is built in,
 /// returns `None` until a node has it.
@@ -28,9 +24,8 @@ pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) 
     let kind = if built_in(name).is_some() {
         None
     } else {
-        let nodes = state.nodes().iter();
-        let nodes = nodes.filter(|(_, node)| Release::of(&node.facts.version) >= Release::V0_8);
-        let mut held = nodes.filter_map(|(id, _)| memory.reports.held(*id)).flatten();
+        let nodes = state.nodes().keys();
+        let mut held = nodes.filter_map(|id| memory.reports.held(*id)).flatten();
         held.find(is_function_image)?.health_check
     };
     match (function.spec.health_check_choice(), kind) {
@@ -59,14 +54,5 @@ mod tests {
         let memory = LeaderMemory::new(&state, moment(0));
         let advice = advice(&state, &memory, state.function(&name("web")).unwrap());
         assert!(advice.unwrap().contains("has no HEALTHCHECK"));
-    }
-
-    #[test]
-    fn nodes_that_would_ignore_the_health_check_get_no_replicas() {
-        let world = bramble()
-            .current_node(1)
-            .node_with(2, 924, |facts| "0.7.0".clone_into(&mut facts.version));
-        let world = world.deployed(CHECKED).scaled("web", 2).settled();
-        assert_eq!(world.spread("web"), [(1, 2)]);
     }
 }

@@ -84,8 +84,6 @@ pub struct Scene<'a> {
     /// The functions, keyed by `name.namespace`.
     functions: BTreeMap<String, ShownFunction<'a>>,
     class: Option<Class<'a>>,
-    /// The start time of the shown class. Kept for compatibility with version 0.7 clients.
-    lessons: Vec<String>,
     /// The number of open classes. If a teacher's projector page is not showing a class yet, it looks for one whenever
     /// this number changes.
     open_classes: usize,
@@ -231,7 +229,6 @@ impl<'a> Scene<'a> {
                 closed: lesson.is_closed,
                 joining_closed: lesson.is_joining_closed,
             }),
-            lessons: Vec::from_iter(lesson.map(|lesson| lesson.began.to_rfc3339())),
             open_classes: state
                 .lessons()
                 .values()

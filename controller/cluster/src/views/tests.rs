@@ -125,9 +125,6 @@ fn memory_limit_below_the_docker_minimum_is_raised_and_reported() {
         sentences(&world.state, &leader_memory(&world), &name("env"))[1],
         "Its memory limit is raised from 5 MiB to 6 MiB, the minimum that Docker allows."
     );
-    // Older agents do not raise the limit themselves.
-    let (_, replica) = sync::desired(&world.state, pi(1)).pop_first().unwrap();
-    assert_eq!(replica.spec.limits.unwrap().memory.unwrap().text(), "6Mi");
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn older_states_without_message_ids_are_read_unchanged() {
     }
 }
 
-/// Applies `action` to the golden state `name` twice: with message ids, and without them as an older release would.
+/// Applies `action` to the golden state `name` twice: with message ids, and without them.
 /// Returns the state with ids after a round trip through a snapshot.
 fn applied(name: &str, action: impl Into<Action>) -> State {
     let command = Command::by_user("ada", Timestamp::from_millis(1_795_228_830_000), action);

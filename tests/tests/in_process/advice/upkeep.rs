@@ -70,7 +70,7 @@ pub(super) fn broken_update(row: Row) -> Cleared {
     owner.sees_it_clear()
 }
 
-/// A deployment refuses such a rule, so it can only come from an earlier release.
+/// A deployment refuses such a rule, so it can only come from stored data.
 pub(super) fn misplaced_access_rule(row: Row) -> Cleared {
     let mut owner = start(row, 1);
     let rule = json!({"bramble.auth": "required"});

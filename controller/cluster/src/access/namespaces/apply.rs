@@ -148,8 +148,7 @@ impl Change<'_> {
     }
 
     /// Returns the egress of a namespace's replicas. Until the namespace is stored, the replicas of unprotected
-    /// functions count as unrestricted. Versions 0.6 and 0.7 behaved that way, and replaying log entries from those
-    /// versions must give the same results.
+    /// functions count as unrestricted. Replaying stored log entries relies on that.
     fn replica_egress(&self, namespace: &str) -> ReplicaEgress {
         let is_stored = self.state.namespaces.contains_key(namespace);
         let replicas = self.state.replicas.iter();

@@ -134,7 +134,7 @@ fn enforcing_egress_in_the_default_namespace_restarts_replicas_once() {
 }
 
 #[test]
-fn changing_the_default_namespace_is_compatible_with_v0_7() {
+fn storing_the_default_namespace_replaces_its_unrestricted_replicas() {
     let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
     let version = world.state.function(&name("env")).unwrap().version;
     let world = world.does(AccessAction::ChangeNamespace {
@@ -203,18 +203,4 @@ fn tightening_egress_drains_old_replicas_even_if_new_replicas_fail() {
             "{before} to {after}"
         );
     }
-}
-
-#[test]
-fn functions_with_egress_rules_are_not_placed_on_outdated_nodes() {
-    let world = bramble()
-        .nodes(1)
-        .namespace("shop", Namespace::default())
-        .deployed("env.shop")
-        .planned();
-    assert_eq!(world.spread("env.shop"), []);
-    let plan = world.plan();
-    let reason = plan.refusals[&name("env.shop")][&pi(1)].to_string();
-    assert!(reason.contains("too old for this function"), "{reason}");
-    assert_eq!(world.current_node(2).planned().spread("env.shop"), [(2, 1)]);
 }

@@ -220,7 +220,7 @@ fn full_default_namespace_does_not_block_saving_pupil_code() {
     assert_eq!(
         world.apply(pupil_save.clone()),
         Outcome::Refused(Refusal::NoRoomForSource),
-        "as in 0.6"
+        "without admission, the overall limit applies"
     );
     world.request(pupil_save).unwrap();
 

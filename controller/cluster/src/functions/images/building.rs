@@ -12,10 +12,7 @@ use api::{
 };
 
 use super::{variant, with_docker};
-use crate::{
-    nodes::reports::Reports,
-    state::{State, versions::Release},
-};
+use crate::{nodes::reports::Reports, state::State};
 
 /// The inputs for choosing a build's nodes.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +29,6 @@ pub struct PlannedBuild<'a> {
 ///
 /// Only nodes with enough disk space are considered. In order of priority, a node is preferred if it:
 ///
-/// - runs a version that supports builds
 /// - is not low on memory
 /// - holds the most images in `build.names`, because it need not fetch them and may have a build cache
 /// - has the most free memory
@@ -65,7 +61,6 @@ pub fn builders(
         let held = reports.held(id).unwrap_or_default();
         let has = |name: &&String| held.iter().any(|image| image.names.contains(*name));
         let rank = (
-            Release::of(&node.facts.version) >= Release::V0_6,
             !short.contains(&id),
             build.names.iter().filter(has).count(),
             vitals.map_or(Memory::ZERO, |vitals| vitals.memory_available),
@@ -203,18 +198,6 @@ mod tests {
             ],
         );
         let chosen = chosen(&world, &memory, &[], &["python:3", "hello:latest"]);
-        assert_eq!(chosen.unwrap(), [("linux/arm64".to_owned(), pi(2))]);
-    }
-
-    #[test]
-    fn an_outdated_node_builds_only_as_a_last_resort() {
-        let new = |facts: &mut api::NodeFacts| "0.6.0".clone_into(&mut facts.version);
-        let world = bramble().nodes(1).node_with(2, 900, new);
-        let memory = memory_after_reports(
-            &world,
-            &[(1, 900, FREE_DISK_BYTES, &[]), (2, 100, FREE_DISK_BYTES, &[])],
-        );
-        let chosen = chosen(&world, &memory, &[], &[]);
         assert_eq!(chosen.unwrap(), [("linux/arm64".to_owned(), pi(2))]);
     }
 

@@ -30,7 +30,7 @@ fn with_same_image<'a>(state: &'a State, spec: &'a FunctionSpec) -> impl Iterato
 
 /// Whether the image of `spec`, which is deployed, must come from its registry.
 ///
-/// That also holds for a pupil's function whose image was not found. Earlier releases did not record who deployed it, so
+/// That also holds for a pupil's function whose image was not found. There may be no record of who deployed it, and
 /// it would otherwise get whatever is later pushed under that name.
 pub fn is_registry_only(state: &State, spec: &FunctionSpec) -> bool {
     let facts = state

@@ -4,10 +4,10 @@ use api::ReplicaId;
 
 use super::*;
 use crate::{
-    Action, Command, FunctionAction, LeaderMemory, Outcome, Refusal,
+    Action, Command, FunctionAction, Outcome, Refusal,
     leader::sync::desired,
     state::command::Expect,
-    testing::{World, bramble, moment, name, pi, spec},
+    testing::{World, bramble, name, pi, spec},
     views,
 };
 
@@ -217,15 +217,6 @@ fn missing_source_code_is_detected_for_runtime_images() {
     assert!(is_missing(r#"hello,"image":"bramble/javascript""#));
     assert!(is_missing(r#"other,"image":"bramble/python""#));
     assert!(!is_missing("other"));
-}
-
-#[test]
-fn functions_with_source_code_are_not_placed_on_outdated_nodes() {
-    let world = bramble().nodes(1).does(deploy("", "one")).planned();
-    assert!(world.state.replicas().is_empty());
-    let memory = LeaderMemory::new(&world.state, moment(0));
-    let sentences = Message::join(" ", views::sentences(&world.state, &memory, &name("hello")));
-    assert!(sentences.contains("runs Bramble 0.1.0"), "{sentences}");
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn own_device_is_open_until_the_pupil_signs_out() {
 
 #[test]
 fn device_needs_pictures_once_another_pupil_has_used_it() {
-    // Earlier releases recorded no locks.
+    // This holds even if no lock was recorded.
     assert_eq!(step(&join(class(Some(secret())), "ben", None), |_| ()), PROMPT);
     // The other pupil may have been removed, or be in a class that remembers no devices.
     let world = class(Some(secret()));

@@ -9,7 +9,7 @@ use crate::{
     lessons::progress::UnsavedProgress,
     merges::Merge,
     sealed::Sealed,
-    state::{command::Expect, versions::controllers_without},
+    state::command::Expect,
     tasks,
     testing::{World, bramble, name, spec},
 };
@@ -165,19 +165,5 @@ fn a_merge_keeps_a_review_even_on_an_untouched_copy() {
             shown(&world, &format!("greet.{into}")),
             (Some(false), Some("Good".to_owned()))
         );
-    }
-}
-
-#[test]
-fn a_review_needs_release_0_10_on_every_controller() {
-    let review = plan(
-        &class().state,
-        &name("greet.ada"),
-        &change(r#"{"accepted":true}"#),
-    );
-    let action = Action::from(review.unwrap());
-    for (version, outdated) in [("0.9.0", 1), ("0.10.0", 0)] {
-        let world = bramble().node_with(1, 900, |facts| version.clone_into(&mut facts.version));
-        assert_eq!(controllers_without(&world.state, &action).len(), outdated);
     }
 }

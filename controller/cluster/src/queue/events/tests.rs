@@ -2,18 +2,18 @@ use std::collections::BTreeSet;
 
 use api::{
     Message,
-    encoding::versioned::{Versioned as _, decode, encode},
+    encoding::versioned::{decode, encode},
 };
 
 use super::*;
 use crate::{
-    BackupAction, FunctionAction, LessonAction, NodeAction, Outcome, QueueAction,
+    BackupAction, FunctionAction, LessonAction, NodeAction, QueueAction,
     access::shares::{Resource, share},
     backup,
     functions::data::FileChanges,
     queue::{QueuedCall, triggers},
-    state::{command::Expect, versions::controllers_without},
-    testing::{World, bramble, moment, name, pi, put, spec},
+    state::command::Expect,
+    testing::{World, bramble, moment, name, pi, spec},
 };
 
 fn on(function: &str, events: &str) -> String {
@@ -365,15 +365,6 @@ fn events_are_dropped_only_for_the_namespace_whose_queue_is_full() {
     let batch = pass(&mut world, &mut LoopGuard::default(), 0);
     assert_eq!((batch.calls.len(), batch.dropped.len()), (5, 1));
     assert_eq!(batch.dropped[0].0, name("ada.ada"));
-}
-
-#[test]
-fn event_subscriptions_require_updated_controllers() {
-    let mut world = bramble().node_with(1, 900, |facts| "0.7.0".clone_into(&mut facts.version));
-    let subscribe = put(&on("alarm", "*"), Expect::Any);
-    assert_eq!(controllers_without(&world.state, &subscribe).len(), 1);
-    assert!(matches!(world.apply(subscribe), Outcome::Applied(_)));
-    assert_eq!(world.state.version(), 7);
 }
 
 #[test]

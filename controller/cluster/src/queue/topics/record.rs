@@ -17,7 +17,7 @@ pub struct Record {
     pub(super) broker: String,
     /// Whether the broker tags messages with subscription identifiers.
     pub(super) identifiers: bool,
-    /// Whether the session may have subscriptions that are not listed here, such as those made by version 0.6.
+    /// Whether the session may have subscriptions that are not listed here.
     pub(super) inherited: bool,
     /// Every subscription that may exist at the broker. Granted subscriptions are sorted oldest first.
     pub(super) subscriptions: Vec<Subscription>,

@@ -111,7 +111,7 @@ pub struct Session {
 
 impl Session {
     /// Creates the session for a new leader. If no session record is stored, existing functions are not treated as new
-    /// subscribers, because an earlier Bramble version may already have delivered their retained messages.
+    /// subscribers, because their retained messages may already have been delivered.
     pub fn new(state: &State) -> Self {
         let record = state.mqtt().cloned().unwrap_or_else(|| Record {
             functions: subscribers(state),

@@ -85,7 +85,7 @@ impl Link {
         self.state.apply(Command::by_bramble(at, action));
     }
 
-    /// Stores a function without checking its topics, as version 0.6 did.
+    /// Stores a function without checking its topics.
     fn deploy(&mut self, function: &str, topics: &str) {
         let mut spec = spec(function);
         let annotations = &mut Arc::make_mut(&mut spec).annotations;

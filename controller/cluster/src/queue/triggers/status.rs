@@ -11,10 +11,7 @@ use api::{
 use super::reference_times;
 use crate::{
     queue::topics::{self, Session},
-    state::{
-        State,
-        versions::{Release, controllers_before},
-    },
+    state::State,
     time::CLOCK_IS_SET_FROM,
 };
 
@@ -222,14 +219,6 @@ impl Findings {
             count = names.len(),
             list = names.join(", ")
         ));
-        let outdated = controllers_before(state, Release::V0_8).join(", ");
-        if !outdated.is_empty() {
-            self.problems.push(message!(
-                "triggers.events-outdated",
-                "events are held until these controllers are updated: {outdated}",
-                outdated
-            ));
-        }
     }
 
     fn add_topics(&mut self, state: &State, memory: &Memory, spec: &FunctionSpec) {

@@ -1,4 +1,4 @@
-//! Finds functions that an earlier release stored with a misspelt or misplaced access rule.
+//! Finds functions that are stored with a misspelt or misplaced access rule.
 
 use std::time::Duration;
 

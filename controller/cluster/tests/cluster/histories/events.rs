@@ -53,7 +53,7 @@ pub(super) enum Event {
         replicas: Option<u32>,
         mib: Option<u32>,
         egress: &'static str,
-        /// Whether to apply the change immediately, as earlier versions do.
+        /// Whether to apply the change immediately.
         at_once: bool,
     },
     /// Pauses or resumes the lesson that the pupil's function belongs to.
