@@ -8,11 +8,7 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{
-    NodeAction,
-    access::permissions::Permission::ChangeNodes,
-    nodes::power::{PowerOrderError, order},
-};
+use cluster::{NodeAction, access::permissions::Permission::ChangeNodes, nodes::power::order};
 use http::StatusCode;
 use raft::ProposeError;
 use tokio::time::{Instant, sleep};
@@ -93,9 +89,7 @@ async fn order_power_action(
         }
         let ordered = order(&bramble.state(), &bramble.memory().reports, node, action);
         match ordered {
-            Err(PowerOrderError::Silent(_)) if node.is_none() && Instant::now() < deadline => {
-                sleep(CHECK_INTERVAL).await
-            }
+            Err(_) if node.is_none() && Instant::now() < deadline => sleep(CHECK_INTERVAL).await,
             ordered => break ordered.map_err(|problem| ApiError::conflict(problem.message()))?,
         }
     };

@@ -124,7 +124,7 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
             continue;
         }
         if !replica.is_draining() {
-            changes.extend(change(state, replica, reports.get(&id)).map(|change| (id, change)));
+            changes.extend(change(replica, reports.get(&id)).map(|change| (id, change)));
         } else if up_to_date && !reports.contains_key(&id) {
             gone.insert(id);
         }
@@ -138,7 +138,7 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
 
 /// Returns the part of a report that goes into the log: a new phase, a restart or a time limit. Progress messages
 /// change constantly and stay in the leader's memory. A missing replica, for example after a reboot, is treated as starting.
-fn change(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
+fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
     let (phase, reason, restarts) = match report {
         Some(report) if report.phase == Phase::Draining => return None,
         Some(report) => (report.phase, report.reason.clone(), report.restarts),
