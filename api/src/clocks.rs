@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Timestamp, encoding::versioned::Versioned};
 
 /// The path on the node-to-node port. GET returns a [`ClockReading`]. POST takes a [`ClockOrder`] and returns a
-/// [`ClockResponse`]. Versions before 0.7 return 404.
+/// [`ClockResponse`].
 pub const CLOCK_PATH: &str = "/v1/clock";
 
 /// How long a node waits for its system to set the clock.

@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::versioned::Versioned;
 
-/// The path on the node-to-node port at which any member can read a node's [`NameClaim`]. Versions before 0.8 respond
-/// with 404.
+/// The path on the node-to-node port at which any member can read a node's [`NameClaim`].
 pub const CLAIM_PATH: &str = "/v1/names";
 
 /// The `.local` names that a node can publish, and the facts that decide which node has priority for publishing them.

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use crate::{count::nested_call::NestedCall, delay::Delay, headers::JOB_LIMIT};
 
-/// This state crosses a hop as another value of this header. Gateways of release 0.8 remove it from the requests of
-/// both clients and nodes, whereas they would let a client supply a header with a new name.
+/// This state crosses a hop as another value of this header. Gateways remove it from clients' requests, so it cannot be
+/// forged.
 const HEADER: Name = JOB_LIMIT;
 
 /// The start of that value. The depth, the milliseconds until the deadline, and the tried replicas follow.

@@ -36,7 +36,8 @@ impl Controllers {
     /// Sends `GET path` to the leader, and returns the function's status from a response with status 200.
     pub(crate) async fn query_leader(&self, path: &str) -> Option<Status> {
         let leader = self.table.load().routes.leader?;
-        // Without this header, the leader omits what is only for owners, because an older gateway would not hide it.
+        // Without this header, the leader omits what is only for owners, because a gateway of the previous release
+        // would not hide it.
         let request = Request::get(path).header(FAILED_HEADER, "true");
         let response = self.fetch(leader, request, MAX_MESSAGE_BYTES).await?;
         let id = response.headers().get(api::message::HEADER);

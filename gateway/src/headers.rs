@@ -63,8 +63,8 @@ pub(crate) const FORWARDED: [Name; 5] = [
     FORWARDED_PROTO,
 ];
 
-/// Returns whether a runtime, a watchdog or the leader wrote this response to explain a failure. Runtimes before 0.11 do
-/// not send [`FAILED`].
+/// Returns whether a runtime, a watchdog or the leader wrote this response to explain a failure. The previous release's
+/// runtimes do not send [`FAILED`].
 pub(crate) fn is_explained(status: StatusCode, headers: &Headers) -> bool {
     let marks = [FAILED, FUNCTION_ERROR, FUNCTION_ERROR_I18N, FUNCTION_ERROR_TYPE];
     status.as_u16() > 200 && marks.into_iter().any(|name| headers.contains(name))

@@ -13,8 +13,7 @@ pub(crate) const PUBLIC_PREFIX: &str = "/function/";
 pub const HOP_PREFIX: &str = "/v1/invoke/";
 
 /// The prefix that is used instead of [`HOP_PREFIX`] once the sending gateway has checked the caller of a protected
-/// function. A header could not prove that the check happened, because older gateways forward any header that a client
-/// sends.
+/// function. Unlike a header, the prefix cannot come from a client.
 pub(crate) const CHECKED_HOP_PREFIX: &str = "/v1/invoke/checked/";
 
 /// The parts of an invocation's path.

@@ -87,7 +87,7 @@ pub(crate) fn is_busy(response: &BoxedResponse) -> bool {
     response.status == StatusCode::TOO_MANY_REQUESTS && response.headers.get(INTERNAL) == Some(LIMITER)
 }
 
-/// Marks a 429 response as a watchdog would, so that gateways of every release try another replica if there is one.
+/// Marks a 429 response as a watchdog would, so that gateways try another replica if there is one.
 pub(crate) fn mark_busy(response: &mut BoxedResponse) {
     response.headers.insert(INTERNAL, LIMITER);
 }

@@ -76,7 +76,7 @@ pub(crate) async fn open(
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
     tokio::spawn(connection.with_upgrades());
     // Clients cannot forge this request, because they cannot send the task header. The health path is used so that
-    // an older watchdog responds without running any code.
+    // a watchdog without consoles responds without running any code.
     let request = Request::get("/_/health")
         .header(header::HOST, &local.host)
         .header(header::CONNECTION, "upgrade")

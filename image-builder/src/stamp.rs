@@ -17,9 +17,9 @@ pub struct Stamp {
     /// The SHA-256 of the second partition's contents at build time. It no longer applies once a system update
     /// overwrites that partition.
     pub system: String,
-    /// The architecture, or `None` for images from version 0.6.
+    /// The architecture, if it is recorded.
     pub arch: Option<Arch>,
-    /// Whether the system has a key for verifying updates, or `None` for images from version 0.6.
+    /// Whether the system has a key for verifying updates, if that is recorded.
     pub has_update_key: Option<bool>,
 }
 

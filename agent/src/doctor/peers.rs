@@ -42,8 +42,8 @@ pub(super) async fn measure(client: &Client, peer: Peer, name: String, is_leader
     }
 }
 
-/// Returns the round-trip time, and how far this node's clock is ahead of the peer's. The offset is `None` for peers
-/// older than 0.7, which do not send their time.
+/// Returns the round-trip time, and how far this node's clock is ahead of the peer's. The offset is `None` if the
+/// response is unreadable.
 async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> {
     let request = Request::get(CLOCK_READING_PATH).body(Body::empty()).ok()?;
     let started = Instant::now();

@@ -114,7 +114,7 @@ impl Sources {
         _ = self.send_to_leader(Request::post(CLEANED_PATH), body).await;
     }
 
-    /// Asks the leader about one of this node's images. Returns `None` if no leader of 0.10 or later responds.
+    /// Asks the leader about one of this node's images. Returns `None` if no leader responds.
     pub(crate) async fn describe(&self, image: &HeldImage) -> Option<OtherCopies> {
         let body = Body::from(Bytes::from(encode(image)));
         self.query_leader(Request::post(COPIES_PATH), body).await

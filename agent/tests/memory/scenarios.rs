@@ -1,4 +1,4 @@
-//! Fixed histories for situations that earlier releases got wrong. The oracle checks them like the random ones.
+//! Fixed histories for situations that are easy to get wrong. The oracle checks them like the random ones.
 
 mod peaks;
 mod starts;

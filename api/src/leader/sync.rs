@@ -60,10 +60,10 @@ pub const ROUTES_PATH: &str = "/v1/routes";
 /// [`LatestRoutes`].
 pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
 
-/// The header in which a node reports its HTTP port at [`KNOWN_ROUTES_PATH`], since 0.9.
+/// The header in which a node reports its HTTP port at [`KNOWN_ROUTES_PATH`].
 pub const HTTP_PORT_HEADER: &str = "x-bramble-http-port";
 
-/// The path at which a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
+/// The path at which a node serves its Prometheus metrics to controllers.
 pub const METRICS_PATH: &str = "/v1/metrics";
 
 /// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. Append the
@@ -151,7 +151,7 @@ pub struct SyncRequest {
     /// `replicas`. A node sends that list again as soon as a replica is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
-    /// The state of the node's memory and engine; `None` before version 0.9.
+    /// The state of the node's memory and engine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryReport>,
     /// The gateway's counters since this process started.
@@ -176,7 +176,7 @@ pub struct SyncRequest {
     /// The id of the newest system update for each architecture on this node's USB sticks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub systems_on_stick: Vec<String>,
-    /// The last [`Orders::urgent`] that this agent received; `None` before version 0.7.
+    /// The last [`Orders::urgent`] that this agent received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub urgent: Option<BTreeSet<ReplicaId>>,
     /// The latest invocation totals that this node received, or that it saved during a planned shutdown. The node stops
@@ -273,7 +273,7 @@ pub struct FunctionCounters {
     /// Number of finished invocations, by HTTP status.
     pub finished: BTreeMap<u16, u64>,
     /// A histogram of invocation durations, with one count for each of [`BUCKETS`](text::metrics::BUCKETS) and one for
-    /// longer calls. Trailing zeros are omitted. Older versions leave it empty.
+    /// longer calls. Trailing zeros are omitted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub durations: Vec<u64>,
     /// Number of invocations in progress right now.
@@ -283,7 +283,7 @@ pub struct FunctionCounters {
     /// Number of invocations in progress right now, by replica.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replicas: BTreeMap<ReplicaId, u32>,
-    /// The last error, unless a later invocation succeeded. Versions before 0.7 report only errors in source code.
+    /// The last error, unless a later invocation succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<CallError>,
 }
@@ -299,7 +299,7 @@ pub struct CallError {
     /// The first line of the function's own response. It may contain a caller's data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response: Option<String>,
-    /// The number of calls that have failed at this gateway since the last success; 0 before version 0.7.
+    /// The number of calls that have failed at this gateway since the last success.
     #[serde(default)]
     pub in_a_row: u64,
 }
@@ -466,8 +466,7 @@ pub struct DesiredReplica {
     /// The version of the source code, if any. The code is requested separately (`api::functions::source`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
-    /// The addresses that the replica may connect to, apart from the gateway. `None`, as sent by older leaders, allows
-    /// everything.
+    /// The addresses that the replica may connect to, apart from the gateway. `None` allows everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
     /// Whether the version is an update that has yet to prove itself, so that the replica must run before it is reported

@@ -30,7 +30,7 @@ pub enum Wait {
     Container,
     /// The engine is not responding, or starts no containers.
     Engine,
-    /// Its own start. The reasons of later releases are read as this one.
+    /// Its own start. An unknown reason is read as this one.
     #[serde(other)]
     Start,
 }

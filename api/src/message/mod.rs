@@ -1,8 +1,8 @@
 //! User-facing messages: English text, plus an id and arguments that let the portal translate it.
 //!
 //! Create one with [`message!`](crate::message!). In JSON, the [`i18n`] adapter keeps the English text in one field, such as
-//! `reason`, and the [`MessageId`] in an optional field beside it, `reason_i18n`. Older versions ignore the second field.
-//! Translations are in `web/texts/<language>/messages/`.
+//! `reason`, and the [`MessageId`] in an optional field beside it, `reason_i18n`. Translations are in
+//! `web/texts/<language>/messages/`.
 
 pub mod i18n;
 

@@ -250,13 +250,13 @@ pub struct NodeVitals {
     /// calls are omitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub calls: BTreeMap<ReplicaId, u64>,
-    /// The status of the bramble's `.local` name on this node's networks. Versions before 0.8 omit this field.
+    /// The status of the bramble's `.local` name on this node's networks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<crate::names::NameReport>,
-    /// The subnets of the node's Ethernet and Wi-Fi interfaces. Versions before 0.10 omit this field.
+    /// The subnets of the node's Ethernet and Wi-Fi interfaces.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub subnets: BTreeSet<crate::access::namespaces::Network>,
-    /// The addresses to which apps can bind ports. Versions before 0.11 omit this field.
+    /// The addresses to which apps can bind ports. The previous release omits this field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub addresses: BTreeSet<std::net::IpAddr>,
 }

@@ -78,7 +78,7 @@ pub enum Standing {
         /// Whether a user has ever changed anything in that bramble. Never reset.
         #[serde(rename = "work")]
         modified_by_user: bool,
-        /// Whether this node founded or joined the bramble moments ago. Versions before 0.7 do not report it.
+        /// Whether this node founded or joined the bramble moments ago. `None` counts as false.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         young: Option<bool>,
     },

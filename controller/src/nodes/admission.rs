@@ -88,8 +88,8 @@ async fn admit_all(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Admits the nodes that a user has seen and confirmed. This has its own route because older leaders ignore the body of
-/// [`admit_all`], and would admit nodes that are not listed.
+/// Admits the nodes that a user has seen and confirmed. Unlike [`admit_all`], it leaves out those that have arrived
+/// since.
 async fn admit_listed(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,

@@ -65,7 +65,7 @@ impl Hops {
     /// Serves a call from `peer`, whether hyper or the fast path has parsed it.
     pub(crate) async fn invoke(&self, peer: NodeId, mut outgoing: Outgoing) -> BoxedResponse {
         outgoing.headers.remove_hop_by_hop();
-        // Gateways of release 0.10 forward the tokens that are sent to an open function.
+        // Gateways of the previous release forward the tokens that are sent to an open function.
         credentials::withhold(&mut outgoing.headers);
         outgoing.attempts = Attempts::read(&outgoing.headers);
         self.job_times.set_header(&mut outgoing.headers);

@@ -31,7 +31,7 @@ const MAX_HANDSHAKES: u32 = 4;
 /// Idle time after which a connection is closed. It is below the other node's 30 s timeout.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// The delay after a failed connection attempt. The node may run an older version or be at its connection limit.
+/// The delay after a failed connection attempt. The node may be at its connection limit.
 const BACKOFF: Duration = Duration::from_secs(30);
 
 /// The size limit for a response head, which allows for the headers that the replica's node adds.

@@ -38,7 +38,7 @@ pub enum Step {
     Retry,
     /// The call travelled to another node and back.
     Hop,
-    /// The call was forwarded to a node that reported no steps, because it runs an older release or did not respond.
+    /// The call was forwarded to a node that reported no steps, because it did not respond.
     Remote,
     /// The function worked on the call.
     Function,
@@ -279,8 +279,7 @@ pub(super) fn own_metrics(header: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// A sample timeline header. Nodes send this format to each other, so later releases must still be able to parse
-    /// it.
+    /// A sample timeline header. Nodes send this format to each other, so other versions must be able to parse it.
     const HEADER: &str = "bramble-total;dur=9.00;desc=\"total on pi-1\";start=0.00;fn=a.ada;node=pi-1;status=200, \
         bramble-function;dur=8.50;desc=\"function on pi-1\";start=0.50;node=pi-1, \
         bramble-call;dur=2.00;desc=\"call b.ada on pi-2\";start=1.00;depth=1;fn=b.ada;node=pi-2;status=500, \

@@ -28,8 +28,7 @@ use crate::{
     wake::backlog::Backlogs,
 };
 
-/// Follows a function's name, to ask the leader for its status even if the problem may soon pass. A leader of release
-/// 0.8 reports nothing.
+/// Follows a function's name, to ask the leader for its status even if the problem may soon pass.
 pub const STATUS_SUFFIX: &str = "/status";
 
 /// The delay before asking the leader whether the function can run. Most replicas are ready sooner.

@@ -60,14 +60,14 @@ fn record(text: &str) -> io::Result<()> {
 
 /// Writes the status, and the report if there is a new one. The last failure's report is kept when that failure ends.
 fn write_files(folder: &Path, status: &str, report: Option<&str>) -> io::Result<()> {
-    // The initramfs never creates a file, so a card from an earlier release gets its empty report now.
+    // The initramfs never creates a file, so a card without a report gets an empty one now.
     let report = report.or_else(|| (!folder.join(REPORT.name).exists()).then_some(NO_REPORT));
     // The status comes last, because it marks the report as written. A full partition must not prevent it.
     let reported = report.map_or(Ok(()), |report| overwrite(folder, REPORT, report));
     overwrite(folder, STATUS, status).and(reported)
 }
 
-/// Rewrites a file in place. It is created instead if it is missing, has been edited or is from an earlier release.
+/// Rewrites a file in place. It is created instead if it is missing or has another size.
 fn overwrite(folder: &Path, file: CardFile, text: &str) -> io::Result<()> {
     let (path, bytes) = (folder.join(file.name), file.fill(text));
     if !fs::metadata(&path).is_ok_and(|metadata| metadata.len() == bytes.len() as u64) {

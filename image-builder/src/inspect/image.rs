@@ -80,8 +80,8 @@ impl Image {
         })
     }
 
-    /// Returns whether the image has two system slots (A/B partitions). Images from version 0.6 and from pi-gen have a
-    /// single ext4 system partition.
+    /// Returns whether the image has two system slots (A/B partitions). Other images, such as pi-gen's, have a single
+    /// ext4 system partition.
     pub fn has_slots(&self) -> bool {
         self.parts.len() == 4
     }

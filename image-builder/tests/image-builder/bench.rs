@@ -186,7 +186,7 @@ pub(crate) fn write_nested(image: &Path, path: &str, content: &[u8]) {
     assert!(copied.unwrap().success());
 }
 
-/// Returns an image without A/B system slots. `partitions` is 3 for the layout of version 0.6, or 2 for pi-gen's
+/// Returns an image without A/B system slots. `partitions` is 3 for a layout with a data partition, or 2 for pi-gen's
 /// layout.
 pub(crate) fn image_without_slots(partitions: usize) -> (TempDir, PathBuf) {
     let (bench, image) = image();

@@ -2,8 +2,7 @@
 //!
 //! Such a target is percent-encoded on arrival, and restored when it is passed to the function. In between, the
 //! [`ESCAPES`] header records which escapes to undo, with a `1` or a `0` for each `%` in the target. The digits are
-//! matched to the target from right to left, so path prefixes can be added or removed along the way. A node that does
-//! not support the header forwards the encoded target, which has the same meaning.
+//! matched to the target from right to left, so path prefixes can be added or removed along the way.
 
 use std::borrow::Cow;
 

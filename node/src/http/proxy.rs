@@ -185,7 +185,7 @@ impl ProxyContext {
 fn is_own_path(path: &str) -> bool {
     let is_boundary =
         |rest: &str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-');
-    // `map` is added here instead of to `OWN_PATHS`, because earlier releases accept it as a base path.
+    // `map` is added here instead of to `OWN_PATHS`, because a stored app may have it as its base path.
     OWN_PATHS
         .iter()
         .chain(&["map"])

@@ -49,7 +49,7 @@ pub(crate) const INTERNAL: &str = "bramble-internal/";
 /// The label that holds the version of a built-in image's host program.
 const PROGRAM_LABEL: &str = "bramble.program";
 
-/// Incremented whenever the image layout changes, so that images from older versions are rebuilt.
+/// Incremented whenever the image layout changes, so that images with another layout are rebuilt.
 const FORMAT: u8 = 3;
 
 /// Why the built-in functions cannot be used.

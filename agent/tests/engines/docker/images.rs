@@ -249,7 +249,7 @@ async fn bramble_tags(world: &World, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn legacy_image_tag_gains_a_timestamp_when_the_image_is_used() {
+fn image_tag_without_a_timestamp_gains_one_when_the_image_is_used() {
     let _lock = fixtures::lock(COPY_LOCK);
     with_docker(async |world| {
         let mark = format!("used-{}", world.config.node.tail());
@@ -267,7 +267,7 @@ fn legacy_image_tag_gains_a_timestamp_when_the_image_is_used() {
             "{first_tags:?}"
         );
 
-        // Simulates a tag from an earlier release, which has no last-use time.
+        // Simulates a tag without a last-use time.
         let (repository, tag) = bare.split_once(':').unwrap();
         let options = TagImageOptionsBuilder::default()
             .repo(repository)

@@ -131,8 +131,8 @@ pub struct FunctionSpec {
     /// Whether the replica may write only to `/tmp`.
     #[serde(default)]
     pub read_only_root: bool,
-    /// Whether the function's schedule runs even without the topic `cron-function`. This is false for functions
-    /// deployed before version 0.7, so that updating Bramble does not start schedules that never ran.
+    /// Whether the function's schedule runs even without the topic `cron-function`. Every deployment sets it. A stored
+    /// schedule that has never run stays off until then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standalone_schedule: bool,
     /// Whether the image must come from its registry, because a user who is limited to namespaces chose it.
@@ -145,8 +145,8 @@ pub struct FunctionSpec {
     /// The keys of the rules that a deployment lifts with an explicit value. Always empty in a deployed function.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lifted: BTreeSet<String>,
-    /// The events that trigger the function. Empty for functions deployed before version 0.8, even if their annotations
-    /// list events.
+    /// The events that trigger the function. Only a deployment sets them, so a stored annotation alone triggers
+    /// nothing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub events: BTreeSet<EventKind>,
 }

@@ -34,8 +34,8 @@ impl FunctionSpec {
         (!text.is_empty()).then_some(text)
     }
 
-    /// Whether the function has a schedule, but was deployed by an older version that ignored it. Such a schedule stays
-    /// off until the next deployment.
+    /// Whether the function has a stored schedule that was never turned on. Such a schedule stays off until the next
+    /// deployment.
     pub fn has_dormant_schedule(&self) -> bool {
         self.schedule_annotation().is_some() && !self.standalone_schedule && !self.has_cron_topic()
     }

@@ -23,8 +23,7 @@ pub struct TriggerPreview {
     #[serde(flatten, with = "i18n::warning")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub warning: Option<Message>,
-    /// Whether the schedule is inactive because it was deployed before Bramble 0.7. Saving the schedule again activates
-    /// it.
+    /// Whether the schedule is inactive because it has never been turned on. Saving the schedule again activates it.
     pub is_dormant: bool,
     /// Whether an MQTT broker is configured.
     pub has_broker: bool,

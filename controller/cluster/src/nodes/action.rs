@@ -23,7 +23,7 @@ pub enum NodeAction {
     Found {
         /// The bramble's name.
         name: String,
-        /// Whether the bramble may rename itself if its name is already in use. Versions before 0.8 omit this field.
+        /// Whether the bramble may rename itself if its name is already in use.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         may_rename: bool,
     },
@@ -48,7 +48,7 @@ pub enum NodeAction {
     },
     /// Add an event to the activity list, such as a rejected join attempt or a function that started failing.
     NoteAttempt {
-        /// The function that the event is about. Earlier releases ignore this field.
+        /// The function that the event is about.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         function: Option<FunctionName>,
         /// The event's text, such as which node was rejected and why.

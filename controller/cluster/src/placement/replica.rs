@@ -30,8 +30,7 @@ pub struct Replica {
     pub restarts: u32,
     /// When the replica entered its current phase.
     pub since: Timestamp,
-    /// The time limit of its calls, as the node reported it with the phase. Controllers before 0.10 drop it, which only
-    /// leaves the gateway's own limit in force.
+    /// The time limit of its calls, as the node reported it with the phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_s: Option<u32>,
 }

@@ -17,8 +17,7 @@ pub(super) fn is_reversed(root: &Path, name: &str) -> bool {
         return false;
     }
     let (line, is_active_low) = match board::read(root).short.as_str() {
-        // Raspberry Pi's device tree, and Bramble's before 0.10, declare the LED active low, but it is active high
-        // (raspberrypi/linux#6783).
+        // Raspberry Pi's device tree declares the LED active low, but it is active high (raspberrypi/linux#6783).
         "pi-5" | "pi-500" => (9, false),
         // The GPIO line, STATUS_LED_N, is active low. A device tree made for the Pi 3 B+ wrongly declares it active
         // high.

@@ -27,7 +27,7 @@ pub(super) fn ignore_reason(name: &str) -> Option<String> {
     if ["rtf", "rtfd", "doc", "docx", "odt", "pages"].contains(&extension) {
         return Some(format!("{name} is rich text, so it is ignored: {PLAIN_TEXT_FIX}"));
     }
-    // Versions up to 0.7 ignored `Copy of bramble.toml`, so using it could change the settings of a running Pi.
+    // `Copy of bramble.toml` may be a forgotten backup, so using it could change the settings of a running Pi.
     let is_prefixed = !name.starts_with("bramble") && name.trim_end_matches(".txt").ends_with(".toml");
     is_prefixed
         .then(|| format!("{name} is ignored because of its name: rename it to bramble.toml, or remove it"))

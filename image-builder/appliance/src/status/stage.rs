@@ -37,7 +37,7 @@ impl Stage {
         format!("Stage {} of {}: {title}.", self.number(), Self::Running.number())
     }
 
-    /// Returns the number of the stage that a status text names, or 0 for the text of a release before 0.10.
+    /// Returns the number of the stage that a status text names, or 0 if it names none.
     pub(super) fn number_in(text: &str) -> u8 {
         let number = |line: &str| line.strip_prefix("Stage ")?.split(' ').next()?.parse().ok();
         text.lines().find_map(number).unwrap_or(0)

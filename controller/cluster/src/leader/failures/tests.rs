@@ -45,7 +45,7 @@ impl Fixture {
         }
     }
 
-    /// Simulates finished calls at a gateway from an earlier release, which reports only their HTTP status.
+    /// Simulates finished calls at a gateway, of which only the HTTP status is known.
     fn count(&mut self, gateway: usize, status: u16, calls: u64) {
         *self.gateways[gateway].finished.entry(status).or_default() += calls;
     }
