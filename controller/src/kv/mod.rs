@@ -36,7 +36,7 @@ pub(crate) use node::{check_caller, query_param};
 /// follow: `/v1/kv/env.openfaas-fn/visits`.
 pub const KV_PREFIX: &str = "/v1/kv/";
 
-/// The header that marks every key-value response. Nodes refuse a response without it.
+/// The header that marks every key-value response. Without it, a node tries the next controller.
 pub const KV_RESPONSE_HEADER: &str = "x-bramble-kv";
 
 /// The capacity of the write queue. Further writes wait for a free slot.

@@ -161,12 +161,5 @@ pub(super) fn leader_error_response(reason: LeaderError) -> Refusal {
                 "the leader stopped responding, so the message may or may not have been published"
             ),
         ),
-        LeaderError::TooOld => refusal(
-            StatusCode::NOT_IMPLEMENTED,
-            &message!(
-                "helpers.leader-too-old",
-                "the leader does not support this yet; update that Pi"
-            ),
-        ),
     }
 }

@@ -187,18 +187,13 @@ impl KeyValueRequests {
             find_leader(&self.client, &self.members, LEADER_TIMEOUT).await
         };
         while confirmed.is_some() || Instant::now() < deadline {
-            let mut is_too_old = false;
             // The last known leader comes first. The other controllers respond that they are not the leader.
             let first = confirmed.take().map(|peer| (peer.id, peer.address));
             for (id, address) in first.into_iter().chain(self.members.controllers()) {
                 match self.send_to(Peer { id, address }, parts, path, body).await {
                     Err(LeaderError::NoLeader) => {}
-                    Err(LeaderError::TooOld) => is_too_old = true,
                     result => return result,
                 }
-            }
-            if is_too_old {
-                return Err(LeaderError::TooOld);
             }
             sleep(RETRY_DELAY).await;
         }
@@ -250,7 +245,7 @@ impl KeyValueRequests {
         response
             .headers_mut()
             .remove(KV_RESPONSE_HEADER)
-            .ok_or(LeaderError::TooOld)?;
+            .ok_or(LeaderError::NoLeader)?;
         Ok(response)
     }
 }
@@ -262,8 +257,6 @@ pub(super) enum LeaderError {
     NoLeader,
     /// The request was interrupted, and may or may not have taken effect.
     Interrupted,
-    /// The controller's version does not support the path.
-    TooOld,
 }
 
 fn leader_error_response(reason: LeaderError) -> Response<Body> {
@@ -284,13 +277,6 @@ fn leader_error_response(reason: LeaderError) -> Response<Body> {
                 "kv.forward-outcome-unknown",
                 "the leader stopped responding, so the value may or may not have been written; read it before you \
                  write it again"
-            ),
-        ),
-        LeaderError::TooOld => line_response(
-            StatusCode::NOT_IMPLEMENTED,
-            &message!(
-                "kv.leader-too-old",
-                "the leader does not support the key-value store yet; update that Pi"
             ),
         ),
     }
