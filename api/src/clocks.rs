@@ -55,8 +55,6 @@ pub enum ClockOutcome {
     Virtual,
     /// The node is not responding.
     Unreachable,
-    /// The node runs a version before 0.7.
-    Outdated,
     /// The node's system lacks the service that sets the clock.
     Unsupported,
     /// The service failed or did not respond.
@@ -67,10 +65,7 @@ pub enum ClockOutcome {
 impl ClockOutcome {
     /// Whether the clock may still be wrong.
     pub const fn is_problem(self) -> bool {
-        matches!(
-            self,
-            Self::Unreachable | Self::Outdated | Self::Unsupported | Self::Failed
-        )
+        matches!(self, Self::Unreachable | Self::Unsupported | Self::Failed)
     }
 }
 

@@ -16,7 +16,6 @@ pub const VACANT_MEMORY_LIMIT: Memory = Memory::from_mib(128);
 
 /// The settings that are fixed when a container starts. A sandbox suits only functions with exactly these settings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(into = "KindWithLimit")]
 pub struct SandboxKind {
     /// The language.
     pub runtime: Runtime,
@@ -52,24 +51,6 @@ impl SandboxKind {
     }
 }
 
-/// The serialised form of a kind. A 0.8 agent cannot change a sandbox's memory limit, so it needs to be given one.
-#[derive(Serialize)]
-struct KindWithLimit {
-    runtime: Runtime,
-    egress: Egress,
-    memory: Memory,
-}
-
-impl From<SandboxKind> for KindWithLimit {
-    fn from(SandboxKind { runtime, egress }: SandboxKind) -> Self {
-        Self {
-            runtime,
-            egress,
-            memory: VACANT_MEMORY_LIMIT,
-        }
-    }
-}
-
 /// The unused sandboxes of one kind that a node should keep, as far as its memory allows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pool {
@@ -97,13 +78,5 @@ mod tests {
     #[test]
     fn a_vacant_sandbox_has_the_default_limit_of_source_code() {
         assert_eq!(SOURCE_MEMORY_LIMIT.parse().ok(), Some(VACANT_MEMORY_LIMIT));
-    }
-
-    #[test]
-    fn the_pool_of_an_older_leader_consists_of_spares_for_any_limit() {
-        let text = r#"{"kind":{"runtime":"python","egress":"internet","memory":1,"cpu":100},"size":8}"#;
-        let pool: Pool = serde_json::from_str(text).unwrap();
-        assert_eq!(pool.kind, SandboxKind::for_lessons());
-        assert_eq!((pool.size, pool.expected, pool.namespaces), (8, 0, 0));
     }
 }

@@ -13,7 +13,7 @@ use api::{
 use bytes::Bytes;
 use cluster::nodes::NodePhase;
 use futures_util::future::join_all;
-use http::{Method, Request, StatusCode};
+use http::{Method, Request};
 use tokio::time::{Instant, timeout};
 use transport::{Body, Client};
 
@@ -156,11 +156,7 @@ impl ClockClient {
         .await
         {
             Ok(Ok(bytes)) => decode(&bytes).map_err(|_| ClockOutcome::Failed),
-            Ok(Err(error)) => Err(match error.into_parts().0 {
-                StatusCode::NOT_FOUND => ClockOutcome::Outdated,
-                _ => ClockOutcome::Unreachable,
-            }),
-            Err(_) => Err(ClockOutcome::Unreachable),
+            Ok(Err(_)) | Err(_) => Err(ClockOutcome::Unreachable),
         }
     }
 }

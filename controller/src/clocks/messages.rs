@@ -16,10 +16,8 @@ pub(super) fn in_utc(time: Timestamp) -> String {
 /// Describes a node's clock.
 pub(super) fn status(observed: &Observation) -> Message {
     let node = &observed.name;
-    let reading = match observed.reading {
-        Ok(reading) => reading,
-        Err(ClockOutcome::Outdated) => return outcome(node, ClockOutcome::Outdated),
-        Err(_) => return message!("clocks.status-unreachable", "{node} is not responding.", node),
+    let Ok(reading) = observed.reading else {
+        return message!("clocks.status-unreachable", "{node} is not responding.", node);
     };
     let time = in_utc(reading.time);
     match reading.source {
@@ -69,11 +67,6 @@ pub(super) fn outcome(node: &str, outcome: ClockOutcome) -> Message {
         ClockOutcome::Unreachable => message!(
             "clocks.unreachable",
             "{node} is not responding. If it restarts, it will get the time from a Pi whose clock is set.",
-            node
-        ),
-        ClockOutcome::Outdated => message!(
-            "clocks.outdated",
-            "{node} runs a version of Bramble that cannot read or set its clock. Update it first.",
             node
         ),
         ClockOutcome::Unsupported => message!(

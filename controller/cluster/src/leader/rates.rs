@@ -93,11 +93,7 @@ impl Rates {
         let mut counted = CallCounts::new();
         for counters in counters {
             let function = (counters.function.clone(), counters.created);
-            // Fall back to the entry without a creation time, because older versions do not report it and the node may
-            // just have been updated.
-            let last = before.get(&function);
-            let last = last.or_else(|| before.get(&(counters.function.clone(), None)));
-            let last = last.copied().unwrap_or_default();
+            let last = before.get(&function).copied().unwrap_or_default();
             // A report that arrives out of order does not reduce the counts.
             let now = Some(FinishedCalls::of(counters)).filter(|now| now.all >= last.all);
             let now = now.unwrap_or(last);
