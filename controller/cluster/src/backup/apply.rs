@@ -44,13 +44,10 @@ impl Change<'_> {
         }
         match item {
             Item::Setting(setting) => setting.restore(self),
-            Item::Namespace { name, namespace }
-            | Item::PupilNamespace { name, namespace }
-            | Item::ReviewedNamespace { name, namespace }
-            | Item::ProtectedNamespace { name, namespace } => {
+            Item::Namespace { name, namespace } => {
                 self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
             }
-            Item::Lesson { code, lesson } | Item::Class { code, lesson } => {
+            Item::Lesson { code, lesson } => {
                 if self.state.lessons.len() >= MAX_LESSONS {
                     return Err(too_many(limit::LESSONS, MAX_LESSONS));
                 }
@@ -67,9 +64,7 @@ impl Change<'_> {
             Item::PackageIndex(index) => self.set_package_index(Some(index)),
             Item::Wheel { sha256, wheel } => _ = self.state.packages.wheels.insert(sha256, wheel),
             Item::Lock { key, lock } => _ = self.state.packages.locks.insert(key, lock),
-            Item::Function(function)
-            | Item::FunctionWithData(function)
-            | Item::ProtectedFunction(function) => {
+            Item::Function(function) => {
                 let name = function.spec.name.clone();
                 self.add_function(*function)?;
                 self.queue().restoring.insert(name, backup);

@@ -60,15 +60,12 @@ pub(super) fn drop_outdated_access(
                     ));
                 }
             }
-            Item::Namespace { namespace, .. }
-            | Item::PupilNamespace { namespace, .. }
-            | Item::ReviewedNamespace { namespace, .. }
-            | Item::ProtectedNamespace { namespace, .. } => {
+            Item::Namespace { namespace, .. } => {
                 if let Some(pupil) = &mut Arc::make_mut(namespace).pupil {
                     pupil.forget_sign_in();
                 }
             }
-            Item::Function(saved) | Item::FunctionWithData(saved) | Item::ProtectedFunction(saved) => {
+            Item::Function(saved) => {
                 let own = saved.spec.name.namespace();
                 let grants = saved.spec.grants();
                 let gone: BTreeSet<_> = grants.filter(|caller| is_gone(caller, own, &callers)).collect();

@@ -33,6 +33,11 @@ pub enum Item {
     #[serde(skip)]
     Setting(SavedSetting),
     /// A namespace.
+    #[serde(
+        alias = "protected_namespace",
+        alias = "pupil_namespace",
+        alias = "reviewed_namespace"
+    )]
     Namespace {
         /// The namespace's name.
         name: String,
@@ -40,6 +45,7 @@ pub enum Item {
         namespace: Arc<Namespace>,
     },
     /// A lesson.
+    #[serde(alias = "class")]
     Lesson {
         /// The join code.
         code: String,
@@ -76,40 +82,9 @@ pub enum Item {
         /// The locked package versions.
         lock: Arc<Lock>,
     },
-    /// A function without data files. Only read.
+    /// A function.
+    #[serde(alias = "function_with_data", alias = "protected_function")]
     Function(Box<SavedFunction>),
-    /// A function. The previous release would not restore its data files if it were written as `function`.
-    FunctionWithData(Box<SavedFunction>),
-    /// A protected function. Only read.
-    ProtectedFunction(Box<SavedFunction>),
-    /// A namespace that protects all of its functions. Only read.
-    ProtectedNamespace {
-        /// The namespace's name.
-        name: String,
-        /// The namespace.
-        namespace: Arc<Namespace>,
-    },
-    /// A lesson that is closed or private, or has tasks. Only read.
-    Class {
-        /// The join code.
-        code: String,
-        /// The class.
-        lesson: Arc<Lesson>,
-    },
-    /// The namespace of a pupil who has devices, drafts or results. Only read.
-    PupilNamespace {
-        /// The namespace's name.
-        name: String,
-        /// The namespace.
-        namespace: Arc<Namespace>,
-    },
-    /// The namespace of a pupil whose answers the teacher has reviewed. Only read.
-    ReviewedNamespace {
-        /// The namespace's name.
-        name: String,
-        /// The namespace.
-        namespace: Arc<Namespace>,
-    },
 }
 
 /// A function and its data.
@@ -140,13 +115,10 @@ impl ToMessage for Item {
     fn message(&self) -> Message {
         match self {
             Self::Setting(setting) => setting.message(),
-            Self::Namespace { name, .. }
-            | Self::PupilNamespace { name, .. }
-            | Self::ReviewedNamespace { name, .. }
-            | Self::ProtectedNamespace { name, .. } => {
+            Self::Namespace { name, .. } => {
                 message!("backup.item-namespace", "namespace {name}", name)
             }
-            Self::Lesson { lesson, .. } | Self::Class { lesson, .. } => {
+            Self::Lesson { lesson, .. } => {
                 message!("backup.item-lesson", "lesson {title}", title = lesson.title)
             }
             Self::User { name, .. } => message!("backup.item-user", "user {name}", name),
@@ -158,9 +130,7 @@ impl ToMessage for Item {
                 "a package list in namespace {name}",
                 name = lock.namespace
             ),
-            Self::Function(function)
-            | Self::FunctionWithData(function)
-            | Self::ProtectedFunction(function) => message!(
+            Self::Function(function) => message!(
                 "backup.item-function",
                 "function {name}",
                 name = function.spec.name
@@ -180,7 +150,7 @@ impl Item {
     pub fn files(&self) -> Vec<(String, Message)> {
         match self {
             Self::Wheel { sha256, wheel } => vec![(sha256.clone(), wheel.file.clone().into())],
-            Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
+            Self::Function(function) => {
                 let name = &function.spec.name;
                 let earlier = function.earlier_files.in_use().map(|file| {
                     let name = message!("backup.item-earlier-file", "an earlier file of {name}", name);
@@ -204,6 +174,10 @@ impl Serialize for Item {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Setting(setting) => setting.serialize(output),
+            // The previous release restores a function's files only under this name.
+            Self::Function(function) if !self.files().is_empty() => {
+                output.serialize_newtype_variant(Self::NAME, 0, "function_with_data", function)
+            }
             _ => Self::serialize(self, output),
         }
     }

@@ -63,14 +63,11 @@ impl Item {
     /// Returns the item's index in [`KINDS`].
     fn kind(&self) -> usize {
         match self {
-            Self::Function(_) | Self::FunctionWithData(_) | Self::ProtectedFunction(_) => 0,
+            Self::Function(_) => 0,
             Self::Secret { .. } => 1,
             Self::User { .. } => 2,
-            Self::Namespace { .. }
-            | Self::PupilNamespace { .. }
-            | Self::ReviewedNamespace { .. }
-            | Self::ProtectedNamespace { .. } => 3,
-            Self::Lesson { .. } | Self::Class { .. } => 4,
+            Self::Namespace { .. } => 3,
+            Self::Lesson { .. } => 4,
             Self::Setting(_) | Self::PackageIndex(_) => 5,
             Self::Wheel { .. } => 6,
             Self::Lock { .. } => 7,
@@ -79,9 +76,7 @@ impl Item {
 
     pub(crate) fn function(&self) -> Option<&SavedFunction> {
         match self {
-            Self::Function(saved) | Self::FunctionWithData(saved) | Self::ProtectedFunction(saved) => {
-                Some(saved)
-            }
+            Self::Function(saved) => Some(saved),
             _ => None,
         }
     }
@@ -93,10 +88,7 @@ impl Item {
 
     pub(crate) fn namespace(&self) -> Option<(&String, &Namespace)> {
         match self {
-            Self::Namespace { name, namespace }
-            | Self::PupilNamespace { name, namespace }
-            | Self::ReviewedNamespace { name, namespace }
-            | Self::ProtectedNamespace { name, namespace } => Some((name, namespace)),
+            Self::Namespace { name, namespace } => Some((name, namespace)),
             _ => None,
         }
     }
@@ -130,7 +122,7 @@ pub fn items(state: &State) -> Vec<Item> {
         value: secret.value.clone(),
     });
     let functions = state.functions.iter().map(|(name, function)| {
-        Item::FunctionWithData(Box::new(SavedFunction {
+        Item::Function(Box::new(SavedFunction {
             spec: Arc::clone(&function.spec),
             auth_required: state.requires_auth(name.namespace()),
             // Do not back up a replica count that the autoscaler chose, because the load may be different at the time
@@ -195,19 +187,14 @@ pub fn images(state: &State) -> BTreeSet<String> {
 pub fn already_exists(state: &State, item: &Item) -> bool {
     match item {
         Item::Setting(setting) => setting.is_set_in(state),
-        Item::Namespace { name, .. }
-        | Item::PupilNamespace { name, .. }
-        | Item::ReviewedNamespace { name, .. }
-        | Item::ProtectedNamespace { name, .. } => state.namespaces.contains_key(name),
-        Item::Lesson { code, .. } | Item::Class { code, .. } => state.lessons.contains_key(code),
+        Item::Namespace { name, .. } => state.namespaces.contains_key(name),
+        Item::Lesson { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),
         Item::Secret { name, .. } => state.secrets.contains_key(name),
         Item::PackageIndex(_) => state.packages.index.is_some(),
         Item::Wheel { sha256, .. } => state.packages.wheels.contains_key(sha256),
         Item::Lock { key, .. } => state.packages.locks.contains_key(key),
-        Item::Function(function) | Item::FunctionWithData(function) | Item::ProtectedFunction(function) => {
-            state.functions.contains_key(&function.spec.name)
-        }
+        Item::Function(function) => state.functions.contains_key(&function.spec.name),
     }
 }
 

@@ -133,10 +133,7 @@ impl DisplacedPupils {
     pub fn relocate(&self, mut item: Item) -> Option<Item> {
         let moved = |old: &String| self.namespace(old).to_owned();
         match &mut item {
-            Item::Namespace { name, namespace }
-            | Item::PupilNamespace { name, namespace }
-            | Item::ReviewedNamespace { name, namespace }
-            | Item::ProtectedNamespace { name, namespace } => {
+            Item::Namespace { name, namespace } => {
                 if let Some(place) = self.0.get(name.as_str())
                     && let Some(pupil) = &mut Arc::make_mut(namespace).pupil
                 {
@@ -148,8 +145,8 @@ impl DisplacedPupils {
                     }
                 }
             }
-            Item::Lesson { lesson, .. } | Item::Class { lesson, .. } => {
-                // Earlier releases did not record whether the teacher had chosen to share the pupils' work.
+            Item::Lesson { lesson, .. } => {
+                // A class is private unless its teacher is known to have shared it.
                 Arc::make_mut(lesson).is_private = !lesson.is_shared;
             }
             Item::User { name, user } => {
@@ -163,7 +160,7 @@ impl DisplacedPupils {
             Item::Wheel { wheel, .. } => {
                 Arc::make_mut(wheel).downloaded_for = wheel.downloaded_for.as_ref().map(moved);
             }
-            Item::Function(saved) | Item::FunctionWithData(saved) | Item::ProtectedFunction(saved) => {
+            Item::Function(saved) => {
                 let old = saved.spec.name.clone();
                 if let Some(place) = self.0.get(old.namespace()) {
                     if place.is_merged {
@@ -208,10 +205,7 @@ impl DisplacedPupils {
 
 fn namespace_of(item: &Item) -> Option<(&String, &Arc<Namespace>)> {
     match item {
-        Item::Namespace { name, namespace }
-        | Item::PupilNamespace { name, namespace }
-        | Item::ReviewedNamespace { name, namespace }
-        | Item::ProtectedNamespace { name, namespace } => Some((name, namespace)),
+        Item::Namespace { name, namespace } => Some((name, namespace)),
         _ => None,
     }
 }
@@ -228,10 +222,7 @@ fn first_free(stem: &str, separator: char, end: &str, mut is_free: impl FnMut(&s
 /// Whether the pupil `into` has received the backed-up pupil's work, and still has all of it. A merge leaves no record,
 /// but it keeps the times at which code was saved.
 fn was_merged(state: &State, items: &[&Item], (old, pupil): (&String, &Pupil), into: &str) -> bool {
-    let saved = items.iter().filter_map(|item| match item {
-        Item::Function(saved) | Item::FunctionWithData(saved) | Item::ProtectedFunction(saved) => Some(saved),
-        _ => None,
-    });
+    let saved = items.iter().filter_map(|item| item.function());
     let saved: Vec<_> = saved.filter(|saved| saved.spec.name.namespace() == old).collect();
     let versions: Vec<_> = state
         .functions_in(into)

@@ -131,7 +131,7 @@ impl Contents {
             taken: others.filter(|name| state.pupil(name).is_some()).collect(),
         };
         let titles = items.iter().filter_map(|item| match item {
-            Item::Lesson { code, lesson } | Item::Class { code, lesson } => Some((code, &*lesson.title)),
+            Item::Lesson { code, lesson } => Some((code, &*lesson.title)),
             _ => None,
         });
         let titles: BTreeMap<_, _> = titles.collect();
@@ -166,16 +166,13 @@ impl Contents {
         match item {
             Item::Setting(setting) => format!("setting:{}", setting.name()),
             Item::PackageIndex(_) => "setting:package-index".to_owned(),
-            Item::Namespace { name, .. }
-            | Item::PupilNamespace { name, .. }
-            | Item::ReviewedNamespace { name, .. }
-            | Item::ProtectedNamespace { name, .. } => self.namespace_key(name),
-            Item::Lesson { code, .. } | Item::Class { code, .. } => format!("class:{code}"),
+            Item::Namespace { name, .. } => self.namespace_key(name),
+            Item::Lesson { code, .. } => format!("class:{code}"),
             Item::User { name, .. } => format!("user:{name}"),
             Item::Secret { name, .. } => format!("secret:{name}"),
             Item::Wheel { sha256, .. } => format!("wheel:{sha256}"),
             Item::Lock { key, .. } => format!("lock:{key}"),
-            Item::Function(saved) | Item::FunctionWithData(saved) | Item::ProtectedFunction(saved) => {
+            Item::Function(saved) => {
                 format!("function:{}", saved.spec.name)
             }
         }
@@ -207,7 +204,7 @@ impl Contents {
             part.needs = vec![format!("user:{namespace}")];
         }
         match item {
-            Item::Lesson { lesson, .. } | Item::Class { lesson, .. } => {
+            Item::Lesson { lesson, .. } => {
                 part.label = message!("backup.item-class", "class {title}", title = lesson.title);
                 part.alias = Some(lesson.title.clone());
                 part.needs = Vec::from_iter(lesson.tasks.iter().map(|task| format!("function:{task}")));

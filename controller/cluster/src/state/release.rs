@@ -125,13 +125,10 @@ impl State {
 fn is_new_item(item: &Item) -> bool {
     match item {
         Item::Setting(setting) => matches!(setting, SavedSetting::HttpsOnly(_)),
-        Item::Lesson { lesson, .. } | Item::Class { lesson, .. } => is_new_lesson(lesson),
-        _ => {
-            item.function().is_some_and(|saved| is_new_spec(&saved.spec))
-                || item
-                    .namespace()
-                    .is_some_and(|(_, namespace)| is_new_namespace(namespace))
-        }
+        Item::Lesson { lesson, .. } => is_new_lesson(lesson),
+        Item::Function(saved) => is_new_spec(&saved.spec),
+        Item::Namespace { namespace, .. } => is_new_namespace(namespace),
+        _ => false,
     }
 }
 
