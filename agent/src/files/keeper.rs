@@ -151,10 +151,7 @@ impl RunFileSaver {
         match decode(&body) {
             Ok(kept) => Some((head.status, kept)),
             Err(_) if head.status == StatusCode::BAD_REQUEST => {
-                let reason = message!(
-                    "files.leader-too-old",
-                    "the leader cannot set them aside; update all Pis"
-                );
+                let reason = message!("files.leader-cannot-read", "the leader could not read them");
                 Some((head.status, KeptFiles::failed(reason)))
             }
             Err(_) => None,
