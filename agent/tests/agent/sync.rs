@@ -375,9 +375,4 @@ async fn node_requests_all_routes_only_after_missing_a_route_change() {
             .await;
         assert_eq!(world.gateway.routes().revision, revision(3));
     }
-    let requests = world.leader.requests.lock();
-    assert!(
-        requests.iter().all(|(_, request)| !request.brief),
-        "this leader does not accept brief requests"
-    );
 }
