@@ -468,6 +468,7 @@ impl Agent {
             let channels = updates::Channels {
                 order: self.sync_outputs.update_order.subscribe(),
                 notice: self.sync_outputs.notice.subscribe(),
+                is_leader_too_old: self.sync_outputs.is_leader_too_old.subscribe(),
                 report: report.clone(),
                 controller_warning: self.controller_warning.clone(),
                 doctor,

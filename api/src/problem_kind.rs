@@ -45,6 +45,7 @@ macro_rules! kinds {
 kinds! {
     problems {
         NodeLost "node-lost",
+        NodeTooOld "node-too-old",
         NoLeader "no-leader",
         NoSpareController "no-spare-controller",
         DockerDown "docker-down",

@@ -5,13 +5,20 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use api::{
-    Generation, Message, NodeId, ToMessage, leader::sync::RejectedPeer, nodes::join::BrambleId,
-    text::metrics::Metrics, v1,
+    Generation, Message, NodeId, ToMessage,
+    leader::sync::{RejectedPeer, SYNC_PATH},
+    nodes::join::BrambleId,
+    text::metrics::Metrics,
+    v1,
 };
-use axum::{Router, body::Body, response::Response};
+use axum::{
+    Router,
+    body::Body,
+    response::{IntoResponse as _, Response},
+};
 use cluster::{Recovery, State};
 use http::{Request, StatusCode};
-use raft::{BoxFuture, Leadership, Peers, Raft, RaftConfig, Timings};
+use raft::{BoxFuture, Leadership, Peers, Raft, RaftConfig, Timings, network::call::PROPOSE};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use transport::join::{Decision, JoinRequest};
@@ -22,7 +29,7 @@ use crate::{
     error::ControllerError,
     features::Features,
     http::{ApiError, NodeRoute, dispatch},
-    leader::{Bramble, Clock},
+    leader::{Bramble, Clock, RAFT_PREFIX},
     nodes::{joining, meetings::dissolve_if_unmodified},
     views::{metrics::write_metrics, show::link::check_show_code},
 };
@@ -87,8 +94,14 @@ impl Controller {
         self.features.router(portal)
     }
 
-    /// Handles a request from the node `from` on the node-to-node port.
+    /// Handles a request from the node `from` on the node-to-node port. To a node that is too old, most routes respond as
+    /// if there were no leader, so it keeps what it has and changes nothing.
     pub fn node_request(&self, from: NodeId, request: Request<Body>) -> BoxFuture<'_, Response> {
+        let state = self.bramble().state();
+        let is_too_old = state.node(from).is_some_and(|node| node.facts.is_too_old());
+        if is_too_old && from != self.bramble().id && !is_open_to_any_version(request.uri().path()) {
+            return Box::pin(async { StatusCode::SERVICE_UNAVAILABLE.into_response() });
+        }
         dispatch(&self.node_routes, from, request)
     }
 
@@ -285,5 +298,26 @@ impl Controller {
     /// 403 if the code is wrong, or 429 after too many wrong codes from this visitor.
     pub fn check_show_code(&self, from: Visitor, code: &str) -> Result<(), StatusCode> {
         check_show_code(self.bramble(), &self.features.views.live, from, code).map(drop)
+    }
+}
+
+/// Whether a node that is recorded as too old may request `path`. It may have been updated since, and needs a leader to
+/// report that to, so it takes part in Raft. It may not propose commands.
+fn is_open_to_any_version(path: &str) -> bool {
+    path == SYNC_PATH || path.strip_prefix(RAFT_PREFIX).is_some_and(|call| call != PROPOSE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn too_old_node_may_only_report_and_vote() {
+        for path in [SYNC_PATH, "/v1/raft/vote"] {
+            assert!(is_open_to_any_version(path), "{path}");
+        }
+        for path in [api::apps::sync::SYNC_PATH, crate::KV_PREFIX, "/v1/raft/propose"] {
+            assert!(!is_open_to_any_version(path), "{path}");
+        }
     }
 }

@@ -61,6 +61,8 @@ pub(crate) struct Outputs {
     pub(crate) holders: watch::Sender<HoldersByDigest>,
     /// The leader's current update order, if any. Receivers are notified only when the order's number changes.
     pub(crate) update_order: watch::Sender<Option<UpdateOrder>>,
+    /// Whether this node has found only a leader that is too old to follow.
+    pub(crate) is_leader_too_old: watch::Sender<bool>,
     pub(crate) light: NodeLight,
     pub(crate) screen_message: ScreenMessage,
 }
@@ -81,6 +83,7 @@ impl Outputs {
             }),
             holders: watch::Sender::default(),
             update_order: watch::Sender::default(),
+            is_leader_too_old: watch::Sender::default(),
             light: NodeLight::default(),
             screen_message: ScreenMessage::default(),
         }

@@ -7,4 +7,5 @@ pub(crate) mod heartbeat;
 pub(crate) mod members;
 mod reported;
 mod rotation;
+mod screen;
 pub(crate) mod sync;

@@ -39,6 +39,7 @@ use crate::{
         members::Members,
         reported::Reported,
         rotation::Rotation,
+        screen::Screen,
     },
     machine::{facts::Machine, light::Stage},
     publish::publish,
@@ -94,10 +95,7 @@ pub(crate) struct SyncLoop {
     reported: Option<Reported>,
     /// The controller that last failed to respond, and when. It is skipped for [`SKIP_FOR`].
     unresponsive: Option<(NodeId, Instant)>,
-    /// The first-visit code that is currently displayed.
-    shown_code: Option<String>,
-    /// Whether the screen explains why this node cannot finish joining.
-    shows_join_problem: bool,
+    screen: Screen,
     rotation: Rotation,
     /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
     is_disconnected: bool,
@@ -146,6 +144,7 @@ impl SyncLoop {
     ) -> Self {
         Self {
             machine: Machine::read(&config.root),
+            screen: Screen::new(outputs.screen_message.clone()),
             config,
             members,
             inputs,
@@ -160,8 +159,6 @@ impl SyncLoop {
             brief_until: Instant::now(),
             reported: None,
             unresponsive: None,
-            shown_code: None,
-            shows_join_problem: false,
             rotation: Rotation::default(),
             is_disconnected: false,
             retry_delay: RETRY_DELAYS.first,
@@ -209,6 +206,13 @@ impl SyncLoop {
         let Some(peer) = self.leader.or_else(|| self.controller()) else {
             return Exchange::Retry;
         };
+        // Without reports, this node is offline to that leader, and gets neither work nor a vote.
+        if let Some(version) = self.members.too_old_leader(peer.id) {
+            self.screen.show_too_old_leader(version);
+            publish(&self.outputs.is_leader_too_old, true);
+            self.rotation.end_turn(peer.id);
+            return self.try_next();
+        }
         self.inputs.triggered.mark_unchanged();
         let report = self.inputs.report.borrow_and_update().clone();
         let mut request = self.request(report.clone(), peer);
@@ -493,17 +497,14 @@ impl SyncLoop {
         }
         let is_joining = self.members.saved_members().is_none() && self.gateway.routes().nodes.is_empty();
         if is_joining && self.outputs.notice.borrow().last_contact.elapsed() > JOIN_WARNING_DELAY {
-            self.shows_join_problem = true;
-            self.outputs.screen_message.show(Some(&format!(
-                "This Pi was admitted, but cannot reach the leader at {}: {reason}.\n\
-                 Check that the leader is on, and that the network lets the Pis connect to each other.",
-                peer.address.ip()
-            )));
+            self.screen.show_join_problem(peer.address.ip(), reason);
         }
     }
 
     /// Applies the leader's orders. Returns `false` if this node rejects them.
     fn apply_orders(&mut self, orders: Orders) -> bool {
+        self.screen.show_orders(&orders);
+        publish(&self.outputs.is_leader_too_old, false);
         let has_changes =
             orders.routes.is_some() || orders.route_changes.is_some() || orders.desired.is_some();
         if let Some(routes) = orders.routes {
@@ -519,19 +520,6 @@ impl SyncLoop {
             self.outputs
                 .tails
                 .order(&self.gateway.routes(), orders.desired.as_ref());
-        }
-        if std::mem::take(&mut self.shows_join_problem) || orders.first_visit_code != self.shown_code {
-            if let Some(code) = &orders.first_visit_code {
-                info!(
-                    "the admin password is not set yet: open the portal and choose it with the code {code}"
-                );
-            }
-            let prompt =
-                |code: &String| format!("First visit: choose the admin password with the code {code}.");
-            self.outputs
-                .screen_message
-                .show(orders.first_visit_code.as_ref().map(prompt).as_deref());
-            self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.gateway.avoid_nodes(&orders.avoid);
         self.synced_images_version = orders.holdings;

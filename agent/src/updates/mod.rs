@@ -29,9 +29,10 @@ use std::{
 };
 
 use api::{
-    message,
+    Message, message,
     nodes::sensors::Warning,
     problems::ProblemKind,
+    release::OLDEST_PEER,
     updates::{SystemFacts, UpdateOrder, Version},
 };
 use gateway::Gateway;
@@ -78,6 +79,7 @@ pub struct Program {
 pub(crate) struct Channels {
     pub(crate) order: watch::Receiver<Option<UpdateOrder>>,
     pub(crate) notice: watch::Receiver<LeaderNotice>,
+    pub(crate) is_leader_too_old: watch::Receiver<bool>,
     pub(crate) report: watch::Receiver<Report>,
     pub(crate) controller_warning: watch::Receiver<Option<Warning>>,
     pub(crate) doctor: Doctor,
@@ -169,16 +171,21 @@ impl Updates {
     /// Rolls back the running version if it does not pass its trial in time.
     pub async fn watch_trial(self) {
         sleep(TRIAL_TIMEOUT).await;
-        if self.0.has_passed_trial.load(SeqCst) {
-            return;
-        }
-        let version = self.0.program.version;
         let problem = message!(
             "updates.trial-timed-out",
             "did not become healthy within {minutes} minutes: it could not reach a leader, or its engine \
              or controller did not start",
             minutes = TRIAL_TIMEOUT.as_secs() / 60
         );
+        self.fail_trial(problem).await;
+    }
+
+    /// Rolls back the running version because of `problem`, unless it has passed its trial.
+    async fn fail_trial(&self, problem: Message) {
+        if self.0.has_passed_trial.load(SeqCst) {
+            return;
+        }
+        let version = self.0.program.version;
         // A failure to save the rollback can be ignored, because a version on trial is also abandoned after a few
         // starts.
         _ = self
@@ -225,6 +232,7 @@ impl Updates {
             () = stop.cancelled() => {}
             () = self.follow_orders(&channels, &bulk, &gateway) => {}
             () = self.run_trial(&channels) => {}
+            () = self.fail_trial_if_leader_is_too_old(&channels) => {}
         }
     }
 
@@ -255,6 +263,27 @@ impl Updates {
             // because the bramble removes a stopped controller and the node then appears healthy.
             Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.is(ProblemKind::ControllerStopped))) => {}
             () = self.pass_trial_when_healthy(channels) => {}
+        }
+        pending().await
+    }
+
+    /// Ends the trial early if this node finds no leader that it can follow. Never returns.
+    async fn fail_trial_if_leader_is_too_old(&self, channels: &Channels) {
+        let mut is_too_old = channels.is_leader_too_old.clone();
+        while is_too_old.wait_for(|is_too_old| *is_too_old).await.is_ok() {
+            // A former leader that has just been switched on may not know yet that it was replaced.
+            sleep(MIN_CONTACT_TIME).await;
+            if *is_too_old.borrow() {
+                break;
+            }
+        }
+        if *is_too_old.borrow() {
+            let problem = message!(
+                "updates.trial-leader-too-old",
+                "cannot work with the leader's version; install Bramble {version} on all Pis first",
+                version = OLDEST_PEER
+            );
+            self.fail_trial(problem).await;
         }
         pending().await
     }

@@ -392,6 +392,9 @@ pub struct Orders {
     /// The first-visit code, which is needed to set the first admin password. Every node displays the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_visit_code: Option<String>,
+    /// A text that the node shows on its screen instead of the code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub screen_message: Option<String>,
     /// Whether a user has ever changed anything in this bramble.
     #[serde(rename = "work", default, skip_serializing_if = "std::ops::Not::not")]
     pub modified_by_user: bool,

@@ -387,6 +387,7 @@ fn sync_responses_match_their_golden_files() {
         holdings: Some(99),
         holders: BTreeMap::from([("sha256:0c".to_owned(), BTreeSet::from([node]))]),
         first_visit_code: None,
+        screen_message: None,
         modified_by_user: false,
         dissolved: None,
         route_changes: None,

@@ -9,9 +9,12 @@ use api::{
     NodeId,
     leader::sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncRequest, SyncResponse},
 };
-use cluster::{Action, NodeAction, PlacementAction, State, leader::sync};
+use cluster::{
+    Action, NodeAction, PlacementAction, State,
+    leader::{sync, too_old},
+};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Bramble;
 
@@ -43,6 +46,11 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     // can sync before it has been admitted.
     if snapshot.node(from).is_none() && from != bramble.id {
         return SyncResponse::NotAdmitted;
+    }
+    // The leader's own node runs this program, even if it reports the version that it could roll back to.
+    if request.facts.is_too_old() && from != bramble.id {
+        drop(snapshot);
+        return sync_too_old(bramble, from, &request, deadline).await;
     }
     let received = sync::receive(
         &snapshot,
@@ -104,6 +112,39 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     };
     complete_orders(bramble, &mut orders, &snapshot, from);
     SyncResponse::Orders(orders)
+}
+
+/// Processes the report of a node that is too old, and responds at `deadline`.
+async fn sync_too_old(
+    bramble: &Bramble,
+    from: NodeId,
+    request: &SyncRequest,
+    deadline: Instant,
+) -> SyncResponse {
+    let now = bramble.clock.now();
+    let actions = too_old::receive(
+        &bramble.state(),
+        &mut bramble.memory().reports,
+        from,
+        request,
+        now,
+    );
+    for action in actions {
+        bramble.propose_and_log(action).await;
+    }
+    sleep_until(deadline).await;
+    if !bramble.is_leader() {
+        return not_leader(bramble);
+    }
+    let state = bramble.state();
+    let orders = too_old::orders(
+        &state,
+        &bramble.memory(),
+        from,
+        request,
+        bramble.clock.lights(&state),
+    );
+    orders.map_or(SyncResponse::NotAdmitted, SyncResponse::Orders)
 }
 
 /// Proposes reported replica phases in the background, so that the response to the node does not wait for the commit.

@@ -137,6 +137,7 @@ impl Leader {
             holdings: None,
             holders: BTreeMap::new(),
             first_visit_code: None,
+            screen_message: None,
             modified_by_user: false,
             dissolved: None,
             power: None,

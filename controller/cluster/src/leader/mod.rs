@@ -11,6 +11,7 @@ pub mod memory;
 pub mod rates;
 pub mod replaced_files;
 pub mod sync;
+pub mod too_old;
 pub mod totals;
 pub mod usage;
 

@@ -241,6 +241,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         brief: request.brief,
         totals: Totals::default(),
         first_visit_code: state.first_visit_code().map(str::to_owned),
+        screen_message: None,
         modified_by_user: state.is_modified_by_user(),
         dissolved: state.dissolved(),
         power: state

@@ -59,6 +59,11 @@ pub struct Node {
 }
 
 impl Node {
+    /// Whether the node is down, and stays so until it is updated.
+    pub(crate) fn is_kept_offline(&self) -> bool {
+        self.phase == NodePhase::Down && self.facts.is_too_old()
+    }
+
     /// Whether the node's replicas should move to other nodes that have room.
     pub fn is_evacuating(&self) -> bool {
         self.drained || self.power.is_some()

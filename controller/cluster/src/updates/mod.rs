@@ -3,7 +3,8 @@
 //! Nodes update one at a time to keep functions running and preserve quorum. Nodes without a controller go first. The
 //! leader goes last, after transferring leadership. The next node starts once the previous node has passed its trial
 //! run of the new version, and only if functions with several replicas would stay available. If any node rolls back,
-//! the update stops. Nodes that are off are updated when they return.
+//! the update stops. Nodes that are off are updated when they return. Nodes that are too old for the bramble need no
+//! turn, because nothing depends on them.
 //!
 //! A system update applies only to nodes with two system slots (A/B partitions) and the right architecture. Once a node
 //! has written the new system, it is rebooted in the usual way, so its replicas and its controller move to other nodes
@@ -33,12 +34,7 @@ pub use view::view;
 use crate::{
     BackupAction,
     nodes::{Node, NodePhase, autopilot::Membership, power, reports::Reports},
-    state::{
-        State,
-        action::Action,
-        message_ids::stored,
-        versions::{Release, controllers_before, controllers_without},
-    },
+    state::{State, action::Action, message_ids::stored},
     time::Moment,
 };
 
@@ -80,11 +76,6 @@ impl Updates {
     /// Whether updates have never been used.
     pub(crate) fn is_unused(&self) -> bool {
         *self == Self::default()
-    }
-
-    /// Returns whether the latest update is a system update, which releases before 0.7 would misread.
-    pub(crate) fn has_system(&self) -> bool {
-        self.latest.as_ref().is_some_and(|update| update.system.is_some())
     }
 
     /// Returns the latest update unless it was stopped. Any node that runs an older version receives this update.
@@ -129,7 +120,7 @@ impl Update {
 
     /// Returns whether `node` can install this update, and has not done so yet.
     fn is_due_on(&self, node: &Node) -> bool {
-        installed(node, self.system).is_some_and(|version| version < self.version) && !is_too_old(node)
+        installed(node, self.system).is_some_and(|version| version < self.version)
     }
 }
 
@@ -228,11 +219,6 @@ fn installed(node: &Node, system: Option<Architecture>) -> Option<Version> {
     (facts.architecture == architecture.name()).then(|| Version::parse_or_zero(&facts.version))
 }
 
-/// Whether a node runs a version that cannot update itself.
-fn is_too_old(node: &Node) -> bool {
-    Release::of(&node.facts.version) < Release::V0_6
-}
-
 /// Returns a function with several replicas that would be unavailable while `node` restarts.
 fn unserved_without(state: &State, node: NodeId) -> Option<&FunctionName> {
     let serving = state
@@ -256,6 +242,13 @@ fn progress(name: &str, report: &UpdateReport) -> Message {
     )
 }
 
+/// Returns a sentence with the report of the node `id` about the active update, if it has sent one.
+pub(crate) fn status(state: &State, reports: &Reports, id: NodeId) -> Option<Message> {
+    let (update, report) = (state.updates().active()?, reports.update_report(id)?);
+    let status = progress(&state.node_name(id), report);
+    (report.number == update.number).then(|| message!("updates.node-status", "{status}.", status))
+}
+
 /// Returns the leader's next step at `now`.
 pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment) -> UpdateStep {
     let Some(update) = state.updates().active() else {
@@ -267,16 +260,15 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
     // node in that case.
     if let Some((id, node)) = turn.filter(|(_, node)| !update.is_done_on(node)) {
         let name = &node.facts.name;
-        let report = reports.update_report(id).filter(|report| report.number == number);
-        return match report {
+        return match reports.update_report(id).filter(|report| report.number == number) {
+            Some(report) if report.failed => {
+                UpdateStep::Propose(UpdateChange::stop(number, progress(name, report)))
+            }
             _ if node.phase == NodePhase::Down => UpdateStep::Wait(message!(
                 "updates.node-restarting",
                 "{name} is restarting. If it does not come back, plug it in or remove it so that the update can continue.",
                 name
             )),
-            Some(report) if report.failed => {
-                UpdateStep::Propose(UpdateChange::stop(number, progress(name, report)))
-            }
             Some(report) if report.needs_reboot && node.power.is_none() => {
                 wait_for_quorum(state, members, id).unwrap_or_else(|| {
                     match power::order(state, reports, Some(id), PowerAction::Reboot) {
@@ -285,12 +277,10 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
                     }
                 })
             }
-            Some(report) => UpdateStep::Wait(message!(
-                "updates.node-status",
-                "{status}.",
-                status = progress(name, report)
-            )),
-            None => UpdateStep::Wait(message!("updates.node-updating", "{name} is updating.", name)),
+            _ => UpdateStep::Wait(
+                status(state, reports, id)
+                    .unwrap_or_else(|| message!("updates.node-updating", "{name} is updating.", name)),
+            ),
         };
     }
     let nodes = state.nodes().iter().map(|(id, node)| (*id, node.as_ref()));
@@ -350,14 +340,13 @@ fn wait_for_quorum(state: &State, members: &Membership, id: NodeId) -> Option<Up
 /// Checks that an update can be installed.
 ///
 /// # Errors
-/// A message if no node would be upgraded, any node would be downgraded, or a controller is too old for the update.
+/// A message if no node would be upgraded, or any node would be downgraded.
 pub fn check(state: &State, id: UpdateId) -> Result<(), Message> {
     let version = id.version;
     let nodes = state.nodes().values();
     let nodes = nodes.filter_map(|node| Some((installed(node, id.system)?, &node.facts.name)));
     let newest = nodes.clone().max();
     let is_needed = nodes.clone().any(|(installed, _)| installed < version);
-    let outdated = controllers_before(state, Release::V0_7);
     Err(match (id.system, newest) {
         (_, Some((newer, name))) if newer > version => message!(
             "updates.file-is-older",
@@ -376,12 +365,6 @@ pub fn check(state: &State, id: UpdateId) -> Result<(), Message> {
             "updates.system-already-installed",
             "system {version} is already installed on all Pis that support it; choose a newer file",
             version
-        ),
-        (Some(_), _) if !outdated.is_empty() => message!(
-            "updates.system-needs-controllers",
-            "system updates need Bramble 0.7 on all controllers; first install {file} to update {names}",
-            file = UpdateId::from(version).file_name(),
-            names = outdated.join(", ")
         ),
         (None, _) if !is_needed => message!(
             "updates.already-installed",
@@ -428,17 +411,16 @@ pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Opti
         "updates.install-from-stick",
         "To install it on all Pis, open Settings > Updates."
     );
-    let note = BackupAction::note(Message::join(" ", [sentence, hint]), Some(node), false).into();
-    controllers_without(state, &note).is_empty().then_some(note)
+    Some(BackupAction::note(Message::join(" ", [sentence, hint]), Some(node), false).into())
 }
 
-/// Returns the instruction for the node `to` to install the update, if it is that node's turn.
+/// Returns the instruction for the node `to` to install the update, if it is that node's turn or it needs none.
 pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
-    let update = state
-        .updates()
-        .active()
-        .filter(|update| update.turn == Some(to))?;
-    state.node(to).filter(|node| !update.is_done_on(node))?;
+    let (update, node) = (state.updates().active()?, state.node(to)?);
+    let has_turn = update.turn == Some(to) && !update.is_done_on(node);
+    if !(has_turn || node.is_kept_offline() && update.is_due_on(node)) {
+        return None;
+    }
     let has_file = |(id, node): &(&NodeId, &std::sync::Arc<Node>)| {
         **id != update.source
             && node.phase == NodePhase::Up

@@ -13,11 +13,11 @@ fn version(text: &str) -> Version {
     text.parse().unwrap()
 }
 
-/// Creates `nodes` Pis with version 0.6.0. The first `voters` of them are voting controllers, and Pi 1 is the leader.
+/// Creates `nodes` Pis with version 1.6.0. The first `voters` of them are voting controllers, and Pi 1 is the leader.
 fn world(nodes: u128, voters: u128) -> (World, Membership) {
     let mut world = bramble();
     for number in 1..=nodes {
-        world = world.node_with(number, 900, |facts| "0.6.0".clone_into(&mut facts.version));
+        world = world.node_with(number, 900, |facts| "1.6.0".clone_into(&mut facts.version));
         world = world.does(NodeAction::SetController {
             id: pi(number),
             controller: number <= voters,
@@ -31,7 +31,7 @@ fn world(nodes: u128, voters: u128) -> (World, Membership) {
         learners: BTreeSet::new(),
         leader: pi(1),
     };
-    (world.does(start("0.7.0")), members)
+    (world.does(start("1.7.0")), members)
 }
 
 fn start(text: &str) -> Action {
@@ -94,7 +94,7 @@ fn update_order_is_workers_then_controllers_then_the_leader() {
                 };
                 world = world.does(UpdateAction::ChangeUpdate { change });
                 assert!(matches!(next(&world, &members), UpdateStep::Wait(_)));
-                assert_eq!(order(&world.state, node).unwrap().version, "0.7.0");
+                assert_eq!(order(&world.state, node).unwrap().version, "1.7.0");
                 assert_eq!(
                     world
                         .state
@@ -106,7 +106,7 @@ fn update_order_is_workers_then_controllers_then_the_leader() {
                 );
                 let number = (1..=5).find(|number| pi(*number) == node).unwrap();
                 turns.push(number);
-                world = with_version(world, number, "0.7.0");
+                world = with_version(world, number, "1.7.0");
             }
             UpdateStep::HandOver(successor) => {
                 assert_eq!(turns, [4, 5, 2, 3], "all other nodes went first");
@@ -123,7 +123,7 @@ fn update_order_is_workers_then_controllers_then_the_leader() {
 #[test]
 fn sole_controller_is_updated_without_transferring_leadership() {
     let (world, members) = world(2, 1);
-    let world = with_version(world, 2, "0.7.0");
+    let world = with_version(world, 2, "1.7.0");
     let UpdateStep::Propose(UpdateChange::Turn { node, .. }) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
@@ -141,7 +141,7 @@ fn rollback_on_one_node_stops_the_update() {
         panic!("expected the update to continue");
     };
     assert!(message.ends_with(" fetches the file."), "{message}");
-    let UpdateStep::Propose(stop) = next_after_report(&world, &members, 2, "went back to 0.6.0", true) else {
+    let UpdateStep::Propose(stop) = next_after_report(&world, &members, 2, "went back to 1.6.0", true) else {
         panic!("expected the update to stop");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: stop });
@@ -157,7 +157,7 @@ fn rollback_on_one_node_stops_the_update() {
     let view = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(view.phase, v1::UpdatePhase::Stopped);
     assert!(
-        view.sentences[1].ends_with(" went back to 0.6.0."),
+        view.sentences[1].ends_with(" went back to 1.6.0."),
         "{:?}",
         view.sentences
     );
@@ -177,7 +177,7 @@ fn a_controller_restarts_only_if_a_majority_stays_up() {
 #[test]
 fn an_offline_node_is_updated_when_it_returns() {
     let (world, members) = world(2, 1);
-    let world = with_version(world.down(2), 1, "0.7.0");
+    let world = with_version(world.down(2), 1, "1.7.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let shown = view(&world.state, &memory.reports, &members, moment(0));
@@ -191,14 +191,14 @@ fn an_offline_node_is_updated_when_it_returns() {
 }
 
 #[test]
-fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
+fn a_node_that_is_too_old_does_not_hold_up_the_update() {
     let (world, members) = world(2, 1);
-    let world = with_version(with_version(world, 1, "0.7.0"), 2, "0.1.0");
+    let world = with_version(with_version(world, 1, "1.7.0"), 2, "0.0.1").down(2);
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let shown = view(&world.state, &memory.reports, &members, moment(0)).sentences;
     assert!(
-        shown[1].starts_with("pi-3b-plus-0002 runs a version that is too old to update automatically"),
+        shown[1].starts_with("pi-3b-plus-0002 is too old for this bramble"),
         "{shown:?}"
     );
 }
@@ -206,15 +206,15 @@ fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
 #[test]
 fn update_to_an_older_or_installed_version_is_refused() {
     let (world, _) = world(2, 1);
-    let world = with_version(world, 1, "0.7.0");
+    let world = with_version(world, 1, "1.7.0");
     let check = |text| check(&world.state, version(text).into());
-    assert!(check("0.6.9").unwrap_err().contains("choose a newer file"));
+    assert!(check("1.6.9").unwrap_err().contains("choose a newer file"));
     // One node has not been updated yet.
-    assert_eq!(check("0.7.0"), Ok(()));
-    assert_eq!(check("0.8.0"), Ok(()));
-    let world = with_version(world, 2, "0.7.0");
+    assert_eq!(check("1.7.0"), Ok(()));
+    assert_eq!(check("1.8.0"), Ok(()));
+    let world = with_version(world, 2, "1.7.0");
     assert!(
-        super::check(&world.state, version("0.7.0").into())
+        super::check(&world.state, version("1.7.0").into())
             .unwrap_err()
             .contains("already")
     );
@@ -230,7 +230,7 @@ fn update_waits_for_ready_replicas_before_the_next_node() {
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
     // The node was marked as down during its update, so its replica no longer counts as ready.
-    let world = with_version(world.down(2).up(2), 2, "0.7.0");
+    let world = with_version(world.down(2).up(2), 2, "1.7.0");
     let UpdateStep::Wait(message) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
@@ -256,31 +256,31 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_announced_once() {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     assert_eq!(with_stick(&world, &mut memory, None), []);
     assert_eq!(
-        with_stick(&world, &mut memory, Some("0.7.0")),
+        with_stick(&world, &mut memory, Some("1.7.0")),
         [],
         "this version is already being installed"
     );
     assert_eq!(on_stick(&world.state, &memory.reports), None);
 
-    let actions = with_stick(&world, &mut memory, Some("0.8.0"));
+    let actions = with_stick(&world, &mut memory, Some("1.8.0"));
     let [Action::Backup(BackupAction::NoteBackup { text, .. })] = &actions[..] else {
         panic!("{actions:?}");
     };
     let sentence = format!(
-        "bramble-0.8.0.update is on the USB stick in {}.",
+        "bramble-1.8.0.update is on the USB stick in {}.",
         world.state.node_name(pi(2))
     );
     assert!(text.starts_with(&sentence), "{text}");
-    assert_eq!(with_stick(&world, &mut memory, Some("0.8.0")), []);
+    assert_eq!(with_stick(&world, &mut memory, Some("1.8.0")), []);
     let shown = view(&world.state, &memory.reports, &members, moment(0));
-    assert_eq!(shown.on_stick.as_deref(), Some("0.8.0"));
+    assert_eq!(shown.on_stick.as_deref(), Some("1.8.0"));
     assert_eq!(shown.sentences.last().unwrap(), &sentence);
 
     let mut next_leader = LeaderMemory::new(&world.state, moment(0));
-    assert_eq!(with_stick(&world, &mut next_leader, Some("0.8.0")), []);
+    assert_eq!(with_stick(&world, &mut next_leader, Some("1.8.0")), []);
     assert_eq!(
         on_stick(&world.state, &next_leader.reports),
-        Some((version("0.8.0").into(), pi(2)))
+        Some((version("1.8.0").into(), pi(2)))
     );
     with_stick(&world, &mut memory, None);
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use api::{Message, message, updates::UpdateId, v1};
 
-use super::{Update, UpdateStep, installed, is_too_old, on_stick, step, stick_sentence};
+use super::{Update, UpdateStep, installed, on_stick, step, stick_sentence};
 use crate::{
     nodes::{Node, NodePhase, autopilot::Membership, reports::Reports},
     state::State,
@@ -86,10 +86,25 @@ fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> 
             reason
         ));
     } else {
-        let off = older
-            .iter()
-            .filter(|(id, node)| node.phase == NodePhase::Down && update.turn != Some(**id));
-        let off: Vec<&str> = off.map(|(_, node)| node.facts.name.as_str()).collect();
+        let (mut off, mut too_old) = (Vec::new(), Vec::new());
+        for (id, node) in older {
+            if node.is_kept_offline() {
+                too_old.push(node.facts.name.as_str());
+            } else if node.phase == NodePhase::Down && update.turn != Some(*id) {
+                off.push(node.facts.name.as_str());
+            }
+        }
+        if !too_old.is_empty() {
+            sentences.push(message!(
+                "updates.nodes-too-old",
+                [
+                    "{names} is too old for this bramble, and stays offline until it has installed the update.",
+                    "{names} are too old for this bramble, and stay offline until they have installed the update."
+                ],
+                count = too_old.len(),
+                names = too_old.join(", ")
+            ));
+        }
         if !off.is_empty() {
             sentences.push(message!(
                 "updates.nodes-offline",
@@ -107,19 +122,8 @@ fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> 
         let names: Vec<&str> = nodes.map(|(_, node)| node.facts.name.as_str()).collect();
         (!names.is_empty()).then(|| (names.len(), names.join(", ")))
     };
-    if let Some((count, names)) = list(&is_too_old) {
-        sentences.push(message!(
-            "updates.nodes-too-old",
-            [
-                "{names} runs a version that is too old to update automatically. Install the package on it, or reflash its SD card.",
-                "{names} run a version that is too old to update automatically. Install the package on them, or reflash their SD cards."
-            ],
-            count,
-            names
-        ));
-    }
     let file = UpdateId::from(version).file_name();
-    if let Some((count, names)) = list(&|node| !is_too_old(node) && node.facts.system.is_none()) {
+    if let Some((count, names)) = list(&|node| node.facts.system.is_none()) {
         sentences.push(message!(
             "updates.nodes-without-slots",
             [

@@ -455,7 +455,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
         let facts = &node.facts;
         let vitals = memory.reports.vitals(*id).filter(|_| node.phase == NodePhase::Up);
-        let problems = problems::node_warnings(memory, *id, node);
+        let problems = problems::node_warnings(state, memory, *id, node);
         let account = memory_use::account(state, memory, *id);
         let is_reported = residence::report(state, memory, *id).is_some();
         v1::Node {

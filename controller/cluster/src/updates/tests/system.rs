@@ -1,4 +1,4 @@
-use api::{encoding::versioned::Versioned as _, updates::SystemFacts};
+use api::updates::SystemFacts;
 
 use super::*;
 
@@ -6,10 +6,10 @@ fn id(text: &str) -> UpdateId {
     text.parse().unwrap()
 }
 
-/// Sets the system version and architecture that Pi `number` reports. The Pi's program version is always 0.8.0.
+/// Sets the system version and architecture that Pi `number` reports. The Pi's program version is always 1.8.0.
 fn with_system(world: World, number: u128, system: Option<(&str, &str)>) -> World {
     let mut facts = Box::new(world.state.node(pi(number)).unwrap().facts.clone());
-    "0.8.0".clone_into(&mut facts.version);
+    "1.8.0".clone_into(&mut facts.version);
     facts.system = system.map(|(version, architecture)| SystemFacts {
         version: version.to_owned(),
         architecture: architecture.to_owned(),
@@ -25,14 +25,14 @@ fn with_system(world: World, number: u128, system: Option<(&str, &str)>) -> Worl
 fn mixed() -> (World, Membership) {
     let (mut world, members) = world(5, 3);
     for number in 1..=3 {
-        world = with_system(world, number, Some(("0.7.0", "arm64")));
+        world = with_system(world, number, Some(("1.7.0", "arm64")));
     }
-    let world = with_system(world, 4, Some(("0.7.0", "armhf")));
+    let world = with_system(world, 4, Some(("1.7.0", "armhf")));
     (with_system(world, 5, None), members)
 }
 
 fn start_system() -> UpdateAction {
-    let change = UpdateChange::start(id("0.8.0-arm64-system"), pi(5));
+    let change = UpdateChange::start(id("1.8.0-arm64-system"), pi(5));
     UpdateAction::ChangeUpdate { change }
 }
 
@@ -66,10 +66,10 @@ fn system_update_skips_unsupported_nodes_and_suggests_another_file() {
     let ordered = order(&world.state, pi(2)).unwrap();
     assert_eq!(
         (ordered.version.as_str(), &ordered.holders[..]),
-        ("0.8.0-arm64-system", &[pi(5)][..])
+        ("1.8.0-arm64-system", &[pi(5)][..])
     );
     for number in 1..=3 {
-        world = with_system(world, number, Some(("0.8.0", "arm64")));
+        world = with_system(world, number, Some(("1.8.0", "arm64")));
     }
 
     let memory = LeaderMemory::new(&world.state, moment(0));
@@ -81,11 +81,11 @@ fn system_update_skips_unsupported_nodes_and_suggests_another_file() {
     );
     assert_eq!(
         shown.sentences[0],
-        "System 0.8.0 or later is running on 3 of 5 Pis."
+        "System 1.8.0 or later is running on 3 of 5 Pis."
     );
     assert_eq!(
         shown.sentences[1],
-        "pi-3b-plus-0005 does not support system updates and is skipped. Update it with bramble-0.8.0.update."
+        "pi-3b-plus-0005 does not support system updates and is skipped. Update it with bramble-1.8.0.update."
     );
     assert!(shown.sentences[2].starts_with("pi-3b-plus-0004 has a different architecture"));
 }
@@ -112,7 +112,7 @@ fn update_moves_on_only_after_the_pi_reports_the_new_system() {
     let (world, members) = at_first_turn();
     let world = with_system(world, 2, None);
     assert!(matches!(next(&world, &members), UpdateStep::Wait(_)));
-    let world = with_system(world, 2, Some(("0.8.0", "arm64")));
+    let world = with_system(world, 2, Some(("1.8.0", "arm64")));
     assert!(
         matches!(next(&world, &members), UpdateStep::Propose(UpdateChange::Turn { node, .. }) if node == pi(3))
     );
@@ -122,44 +122,27 @@ fn update_moves_on_only_after_the_pi_reports_the_new_system() {
 fn system_update_must_be_newer_and_supported_by_a_pi() {
     let (world, _) = mixed();
     let refusal = |world: &World, text| check(&world.state, id(text)).unwrap_err();
-    assert_eq!(check(&world.state, id("0.8.0-arm64-system")), Ok(()));
-    assert!(refusal(&world, "0.7.0-arm64-system").contains("already installed"));
-    assert!(refusal(&world, "0.6.0-arm64-system").contains("already runs 0.7.0"));
+    assert_eq!(check(&world.state, id("1.8.0-arm64-system")), Ok(()));
+    assert!(refusal(&world, "1.7.0-arm64-system").contains("already installed"));
+    assert!(refusal(&world, "1.6.0-arm64-system").contains("already runs 1.7.0"));
     let world = with_system(world, 4, None);
-    assert!(refusal(&world, "0.8.0-armhf-system").contains("choose the program update"));
-}
-
-#[test]
-fn system_update_needs_version_0_7_on_all_controllers() {
-    let (world, _) = mixed();
-    assert!(world.state.version() < 6);
-    let world = with_version(world, 3, "0.6.0");
-    assert_eq!(
-        controllers_without(&world.state, &start_system().into()),
-        ["pi-3b-plus-0003"]
-    );
-    assert!(
-        check(&world.state, id("0.8.0-arm64-system"))
-            .unwrap_err()
-            .contains("first install")
-    );
-    assert_eq!(world.does(start_system()).state.version(), 6);
+    assert!(refusal(&world, "1.8.0-armhf-system").contains("choose the program update"));
 }
 
 #[test]
 fn system_update_on_a_usb_stick_is_offered_before_the_program_update() {
     let (mut world, _) = mixed();
-    world = with_version(with_system(world, 4, None), 5, "0.7.0");
+    world = with_version(with_system(world, 4, None), 5, "1.7.0");
     let offered = |world: &World| {
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         let mut request = report(&world.state, 2);
-        request.update_on_stick = Some("0.8.0".to_owned());
-        request.systems_on_stick = ["0.8.0-arm64-system", "0.8.0-armhf-system"]
+        request.update_on_stick = Some("1.8.0".to_owned());
+        request.systems_on_stick = ["1.8.0-arm64-system", "1.8.0-armhf-system"]
             .map(str::to_owned)
             .into();
         receive(&world.state, &mut memory, pi(2), &request, moment(0)).unwrap();
         on_stick(&world.state, &memory.reports).unwrap().0
     };
-    assert_eq!(offered(&world), id("0.8.0-arm64-system"));
-    assert_eq!(offered(&world.does(start_system())), id("0.8.0"));
+    assert_eq!(offered(&world), id("1.8.0-arm64-system"));
+    assert_eq!(offered(&world.does(start_system())), id("1.8.0"));
 }

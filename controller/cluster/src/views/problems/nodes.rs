@@ -13,7 +13,7 @@ use api::{
 
 use super::{Evidence, cards};
 use crate::{
-    leader::memory::LeaderMemory,
+    leader::{memory::LeaderMemory, too_old},
     nodes::{Node, NodePhase, autopilot::Progress},
     problems::{Onset, Problem, Survey},
     state::State,
@@ -57,13 +57,15 @@ const PLANNED_TIME: Duration = Duration::from_mins(10);
 
 pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
     let Evidence { state, memory, .. } = *evidence;
+    let is_too_old = |id, node: &Node| too_old::warning(state, &memory.reports, id, node).is_some();
     for (id, node) in state.nodes() {
         if node.phase == NodePhase::Down
+            && !is_too_old(*id, node)
             && let Some(onset) = onset_of_loss(evidence, *id, node)
         {
             survey.add(lost(evidence, *id, node), onset);
         }
-        for warning in node_warnings(memory, *id, node) {
+        for warning in node_warnings(state, memory, *id, node) {
             let delay = match warning.severity {
                 // A restart has fixed Docker only once it responds.
                 Severity::Notice if warning.is(ProblemKind::DockerDown) => {
@@ -87,6 +89,7 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
     let is_silent = |id| {
         state
             .node(id)
+            .filter(|node| !is_too_old(id, node))
             .is_some_and(|node| node.phase == NodePhase::Down || memory.reports.vitals(id).is_none())
     };
     let unchecked = state
@@ -95,7 +98,10 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
         .iter()
         .filter(|(_, open)| open.problem.node.is_some_and(is_silent));
     survey.unknown.extend(unchecked.map(|(key, _)| key.clone()));
-    check_controllers(evidence, survey);
+    // Updating a node that is too old also brings back the spare controller.
+    if !state.nodes().iter().any(|(id, node)| is_too_old(*id, node)) {
+        check_controllers(evidence, survey);
+    }
 }
 
 /// Returns how long a node may be down before it counts as lost, or `None` if it was shut down on purpose.
@@ -185,6 +191,7 @@ fn from_warning(state: &State, id: NodeId, affected: &Node, warning: Warning) ->
     let (node, code) = (&affected.facts.name, warning.code.as_str());
     let kind = ProblemKind::of_warning(code);
     let title = match kind {
+        Some(ProblemKind::NodeTooOld) => message!("problems.node-too-old", "{node} needs an update", node),
         Some(ProblemKind::Power) => message!("problems.power", "{node} has a weak power supply", node),
         Some(ProblemKind::Heat) => message!("problems.heat", "{node} is running hot", node),
         Some(ProblemKind::CardFull) => message!("problems.card-full", "{node} is running out of space", node),
@@ -228,6 +235,8 @@ fn from_warning(state: &State, id: NodeId, affected: &Node, warning: Warning) ->
         (cards::page(node), text, fix)
     } else if kind == Some(ProblemKind::ImageDamaged) {
         ("/ui/images".to_owned(), warning.sentence, warning.cure)
+    } else if kind == Some(ProblemKind::NodeTooOld) {
+        ("/ui/settings#updates".to_owned(), warning.sentence, warning.cure)
     } else {
         (format!("/ui/#pi-{node}"), warning.sentence, warning.cure)
     };
@@ -286,9 +295,15 @@ fn check_controllers(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mu
 }
 
 /// Returns a node's warnings of every severity. They are used both in the node's details and in the list of problems.
-pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &Node) -> Vec<Warning> {
+pub(in crate::views) fn node_warnings(
+    state: &State,
+    memory: &LeaderMemory,
+    id: NodeId,
+    node: &Node,
+) -> Vec<Warning> {
     if node.phase == NodePhase::Down {
-        return Vec::from_iter(node.awaited.then(|| not_joined(node.facts.address.ip())));
+        let joining = || node.awaited.then(|| not_joined(node.facts.address.ip()));
+        return Vec::from_iter(too_old::warning(state, &memory.reports, id, node).or_else(joining));
     }
     let Some(vitals) = memory.reports.vitals(id) else {
         return Vec::new();
