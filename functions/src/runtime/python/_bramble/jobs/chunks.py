@@ -1,6 +1,5 @@
 """The caller's side of the protocol: builds chunks, and turns the responses into results and exceptions."""
 
-import _pickle
 import functools
 import os
 
