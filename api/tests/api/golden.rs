@@ -15,7 +15,7 @@ use std::{
 use api::{
     BoardDetails, Cpu, Device, FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, NodeVitals,
     ReplicaId, Timestamp,
-    encoding::versioned::Versioned,
+    encoding::versioned::{Versioned, decode},
     functions::{
         images::{HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource, ImageVariant},
         openfaas::FunctionDeployment,
@@ -468,7 +468,11 @@ fn sync_responses_match_their_golden_files() {
         }],
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-starts", &SyncResponse::Orders(with_starts));
+    let with_starts = SyncResponse::Orders(with_starts);
+    matches_golden("sync-answer-orders-pools", &with_starts);
+    // This file also gives the kind a memory limit, which no agent needs.
+    let with_limit = include_bytes!("../golden/sync-answer-orders-starts.json");
+    assert_eq!(decode::<SyncResponse>(with_limit).unwrap(), with_starts);
     let with_apps = Orders {
         app_memory: Some(Memory::from_mib(256)),
         desired: None,
