@@ -267,15 +267,12 @@ impl SyncLoop {
             Ok(SyncResponse::Orders(orders)) => {
                 self.synced_with = Some(peer.id);
                 if let Some(all) = request.replicas {
-                    self.reported = orders.accepts_changed_replicas.then(|| Reported::new(all));
+                    self.reported = Some(Reported::new(all));
                 }
                 if !request.brief {
-                    self.brief_until = if orders.accepts_brief {
-                        // In a flood, a late response must not make the next request a full one too.
-                        (started + patience.unwrap_or_default()).min(Instant::now()) + BRIEF_WAIT
-                    } else {
-                        started
-                    };
+                    // In a flood, a late response must not make the next request a full one too.
+                    self.brief_until =
+                        (started + patience.unwrap_or_default()).min(Instant::now()) + BRIEF_WAIT;
                 }
                 (self.leader, self.unresponsive) = (Some(peer), None);
                 self.rotation.restart();

@@ -141,7 +141,7 @@ pub struct SyncRequest {
     pub generation: Option<Generation>,
     /// The last route revision that this agent applied, or `None` if it has applied none since it started.
     pub routes: Option<Generation>,
-    /// Whether this agent can apply [`RouteChanges`].
+    /// Whether this agent can apply [`RouteChanges`]. It is always true, and only the previous release reads it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_route_changes: bool,
     /// All replicas on this node, or `None` if the agent has not yet been able to get the list from its container
@@ -435,10 +435,11 @@ pub struct Orders {
     /// The time limit for jobs in seconds, or `None` for the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_limit_s: Option<u32>,
-    /// Whether this leader understands [brief](SyncRequest::brief) requests.
+    /// Always true. Only the previous release reads it, and would otherwise send no [brief](SyncRequest::brief)
+    /// requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_brief: bool,
-    /// Whether this leader understands [`SyncRequest::changed_replicas`].
+    /// Like `accepts_brief`, for [`SyncRequest::changed_replicas`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_changed_replicas: bool,
     /// Whether `totals` was left out, because the request was brief or many totals were sent recently.

@@ -28,7 +28,8 @@ use wait::Wait;
 /// Polls often enough to observe replica phases that last only briefly.
 const WAIT: Wait = Wait::up_to(wait::LIMIT).every(Duration::from_millis(5));
 
-/// A scripted controller that follows the sync protocol and records the requests it receives.
+/// A scripted controller that follows the sync protocol and records the requests it receives, each with its full list
+/// of replicas.
 #[derive(Clone)]
 pub(super) struct Leader {
     pub(super) id: NodeId,
@@ -60,8 +61,16 @@ impl Leader {
                 assert_eq!(request.uri().path(), SYNC_PATH);
                 let peer = *request.extensions().get::<PeerId>().unwrap();
                 let body = request.into_body().collect().await.unwrap().to_bytes();
-                let request: SyncRequest = versioned::decode(&body).unwrap();
+                let mut request: SyncRequest = versioned::decode(&body).unwrap();
                 assert_ne!(peer.0, NodeId::default());
+                if let Some(changed) = request.changed_replicas.take() {
+                    let known = requests
+                        .lock()
+                        .iter()
+                        .rev()
+                        .find_map(|(_, earlier)| earlier.replicas.clone());
+                    request.replicas = Some(known.into_iter().flatten().chain(changed).collect());
+                }
                 requests.lock().push((Instant::now(), request.clone()));
                 // Holds the request open until something changes for this node.
                 let has_changed = |response: &SyncResponse| match response {
@@ -130,8 +139,8 @@ impl Leader {
             job_callers: [].into(),
             job_limit_s: None,
             app_memory: None,
-            accepts_brief: false,
-            accepts_changed_replicas: false,
+            accepts_brief: true,
+            accepts_changed_replicas: true,
             brief: false,
             light: Light::default(),
             holdings: None,
