@@ -216,9 +216,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
     let generation = state.generation(from)?;
     let is_outdated = request.generation.is_none_or(|seen| seen < generation);
     let rerouted = request.routes.is_none_or(|seen| seen < state.routes_revision());
-    let known = request
-        .routes
-        .filter(|_| rerouted && request.accepts_route_changes);
+    let known = request.routes.filter(|_| rerouted);
     let route_changes = known.and_then(|known| route_changes(state, known));
     Some(Orders {
         generation,

@@ -448,19 +448,13 @@ fn shutdown_order_is_cancelled_when_the_node_restarts() {
 }
 
 #[test]
-fn route_diffs_are_sent_only_to_agents_that_support_diffs() {
+fn only_changed_routes_are_sent() {
     let world = bramble().nodes(1).deployed("env").settled();
-    let mut request = SyncRequest {
+    let request = SyncRequest {
         routes: Some(world.state.routes_revision()),
         ..report(&world.state, 1)
     };
     let world = world.deployed("cows");
-    let orders = orders_if_changed(&world.state, pi(1), &request).unwrap();
-    assert_eq!(
-        (orders.routes, orders.route_changes),
-        (Some(routes(&world.state)), None)
-    );
-    request.accepts_route_changes = true;
     let orders = orders_if_changed(&world.state, pi(1), &request).unwrap();
     assert_eq!(orders.routes, None);
     assert!(
