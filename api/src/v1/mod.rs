@@ -47,7 +47,7 @@ pub use classes::{
     Merged, RenamePupil, SimilarNames, WaitingToJoin,
 };
 pub use clocks::{ClockResult, NodeClock, SetClocks};
-pub use events::Event;
+pub use events::{ActivityKind, Event};
 pub use functions::{
     Deployed, Fallback, Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep,
 };

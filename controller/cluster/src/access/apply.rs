@@ -12,6 +12,7 @@ use crate::{
         users::{MAX_CARD_PASSWORDS, MAX_USERS, User},
     },
     state::{
+        activity::{About, Kind},
         apply::Change,
         command::{Actor, Expect},
         limit::{self, too_many},
@@ -56,8 +57,12 @@ impl Change<'_> {
             name,
             node = node_name
         );
+        let about = About {
+            node: Some(node),
+            ..About::name(&name)
+        };
         self.put_user(name, password_hash, Role::Admin);
-        self.record(None, Some(node), text);
+        self.record(Kind::User, about, text);
     }
 
     /// Creates or changes a user. Changing the password revokes all of the user's sessions and tokens.
@@ -101,7 +106,7 @@ impl Change<'_> {
                     name,
                     role = user.role
                 );
-                self.record(None, None, text);
+                self.record(Kind::User, About::name(&name), text);
             }
             Some(before) => {
                 if before.password_hash != user.password_hash {
@@ -111,7 +116,7 @@ impl Change<'_> {
                         "The password for {name} was changed.",
                         name
                     );
-                    self.record(None, None, text);
+                    self.record(Kind::User, About::name(&name), text);
                 }
                 if (before.role, &before.namespaces) != (user.role, &user.namespaces) {
                     let text = message!(
@@ -120,7 +125,7 @@ impl Change<'_> {
                         name,
                         role = user.role
                     );
-                    self.record(None, None, text);
+                    self.record(Kind::User, About::name(&name), text);
                 }
             }
         }
@@ -172,7 +177,7 @@ impl Change<'_> {
         self.check_not_last_admin(name)?;
         self.delete_user(name);
         let text = message!("access.user-removed", "User {name} was removed.", name);
-        self.record(None, None, text);
+        self.record(Kind::UserRemoved, About::name(name), text);
         Ok(())
     }
 
@@ -254,7 +259,7 @@ impl Change<'_> {
             name = token.name,
             user = token.user
         );
-        self.record(None, None, text);
+        self.record(Kind::User, About::name(&token.user), text);
         self.state.retained.forget_token(&token.user, &token.name);
         self.state.tokens.insert(id, Arc::new(token));
         Ok(())

@@ -25,7 +25,11 @@ use super::{
     plan, ports, rights,
     update::{Update, Updates, plan::check_idle},
 };
-use crate::state::{apply::Change, outcome::Refusal};
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+    outcome::Refusal,
+};
 
 pub(super) fn refused(message: Message) -> Refusal {
     Refusal::App(message.into())
@@ -44,6 +48,8 @@ pub(super) fn changed_meanwhile(name: &str) -> Refusal {
 #[derive(Default)]
 pub(super) struct Effects {
     pub(super) event: Option<Message>,
+    /// Whether `event` reports that the app was removed.
+    pub(super) is_removal: bool,
     /// Further events, which are recorded before `event`.
     pub(super) notices: Vec<Message>,
     /// The copies that the app no longer uses.
@@ -432,7 +438,7 @@ impl Change<'_> {
             )
         };
         self.emit_for_app(EventKind::AppRemoved, name, &event);
-        effects.event = Some(event);
+        (effects.event, effects.is_removal) = (Some(event), true);
         self.store_app(name, None, effects);
     }
 
@@ -531,8 +537,17 @@ impl Change<'_> {
                 label.mark(origin);
             }
         }
-        for event in effects.notices.into_iter().chain(effects.event) {
-            self.record(None, node.filter(|node| self.state.node(*node).is_some()), event);
+        let node = node.filter(|node| self.state.node(*node).is_some());
+        for notice in effects.notices {
+            self.record(Kind::App, About::new(None, node), notice);
+        }
+        if let Some(event) = effects.event {
+            let kind = if effects.is_removal {
+                Kind::AppRemoved
+            } else {
+                Kind::App
+            };
+            self.record(kind, About::new(None, node), event);
         }
     }
 

@@ -11,7 +11,12 @@ use api::{
 use super::{App, Content, place::Nodes, ports};
 use crate::{
     backup::Exclusions,
-    state::{State, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 /// Whether the app's node has been removed, so that a restore replaces the app.
@@ -181,7 +186,7 @@ impl Change<'_> {
         } else {
             return Ok(());
         };
-        self.record(None, None, event);
+        self.record(Kind::App, About::bramble(), event);
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use crate::{
     lessons::MAX_LESSONS,
     settings::sticks::{SavedBackup, StickBackups},
     state::{
+        activity::{About, kind_of_note},
         apply::Change,
         limit::{self, too_many},
         outcome::Refusal,
@@ -145,6 +146,6 @@ impl Change<'_> {
         if saved {
             self.emit(EventKind::BackupSaved, None, node, &text);
         }
-        self.record(None, node, text);
+        self.record(kind_of_note(&text), About::new(None, node), text);
     }
 }

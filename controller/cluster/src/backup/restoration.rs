@@ -8,7 +8,7 @@ use crate::{
     settings::SavedSetting,
     state::{
         State,
-        activity::{Event, MAX_EVENTS},
+        activity::{Event, Kind, MAX_EVENTS},
     },
 };
 
@@ -40,10 +40,17 @@ pub fn is_fresh(state: &State) -> bool {
 /// Whether the bramble may have made a backup at `revision`, and then been emptied. If a backup does not
 /// identify its bramble, this looks for a removal in the activity list, which may also have overflowed.
 pub fn may_have_been_emptied_since(state: &State, revision: Revision) -> bool {
-    // Events from earlier releases have no message ids.
     let is_removal = |event: &Event| {
-        let mut verbs = [" was removed", " were removed", " was deleted"].into_iter();
-        event.node.is_none() && verbs.any(|verb| event.text.as_str().contains(verb))
+        matches!(
+            event.kind,
+            Kind::AppRemoved
+                | Kind::ClassRemoved
+                | Kind::FunctionRemoved
+                | Kind::NamespaceRemoved
+                | Kind::PackageRemoved
+                | Kind::SecretRemoved
+                | Kind::UserRemoved
+        )
     };
     state.revision() >= revision && (state.activity.len() >= MAX_EVENTS || state.activity().any(is_removal))
 }

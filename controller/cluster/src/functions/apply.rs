@@ -8,7 +8,13 @@ use api::{
 
 use crate::{
     functions::{Function, secrets::SecretName},
-    state::{State, apply::Change, command::Expect, outcome::Refusal},
+    state::{
+        State,
+        activity::{About, Kind},
+        apply::Change,
+        command::Expect,
+        outcome::Refusal,
+    },
 };
 
 impl Change<'_> {
@@ -95,7 +101,7 @@ impl Change<'_> {
             self.state.route_journal.record(self.revision, &name);
         }
         self.emit(EventKind::FunctionDeployed, Some(&name), None, &text);
-        self.record(Some(name.clone()), None, text);
+        self.record(Kind::FunctionDeployed, About::function(name.clone()), text);
         if is_new {
             self.announce_first_policy(&name, policy);
         } else {
@@ -111,7 +117,7 @@ impl Change<'_> {
         let text = message!("functions.removed", "{name} was removed.", name);
         self.emit(EventKind::FunctionRemoved, Some(name), None, &text);
         self.delete_function(name);
-        self.record(Some(name.clone()), None, text);
+        self.record(Kind::FunctionRemoved, About::function(name.clone()), text);
         Ok(())
     }
 
@@ -192,7 +198,7 @@ impl Change<'_> {
                     reason
                 )
             };
-            self.record(Some(name.clone()), None, text);
+            self.record(Kind::FunctionScaled, About::function(name.clone()), text);
         }
         Ok(())
     }

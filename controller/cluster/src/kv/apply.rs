@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{FunctionName, message};
 
-use crate::state::apply::Change;
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+};
 use crate::{
     kv::{KeyChanges, Value},
     state::outcome::{Refusal, Stale},
@@ -51,7 +54,7 @@ impl Change<'_> {
             Some(key) => _ = values.remove(key),
             None => values.clear(),
         });
-        self.record(Some(name), None, text);
+        self.record(Kind::Function, About::function(name), text);
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use api::{FunctionName, message};
 use crate::{
     lessons::{Lesson, MAX_LESSONS, MAX_PUPILS, Pupil},
     state::{
+        activity::{About, Kind},
         apply::Change,
         limit::{self, too_many},
         outcome::Refusal,
@@ -26,7 +27,7 @@ impl Change<'_> {
             "The lesson {title} started.",
             title = lesson.title
         );
-        self.record(None, None, text);
+        self.record(Kind::Class, About::bramble(), text);
         self.state.lessons.insert(code, Arc::new(lesson));
         Ok(())
     }
@@ -80,8 +81,8 @@ impl Change<'_> {
             };
             self.create_pupil_namespace(namespace.clone(), lesson.quota, pupil)?;
         }
-        self.create_pupil(namespace);
-        self.record(None, None, text);
+        self.create_pupil(namespace.clone());
+        self.record(Kind::ClassJoined, About::name(&namespace), text);
         Ok(())
     }
 
@@ -105,7 +106,7 @@ impl Change<'_> {
                 title = lesson.title
             )
         };
-        self.record(None, None, text);
+        self.record(Kind::Class, About::bramble(), text);
         self.exempt_from_pause(self.state.exempt_from_pause.clone());
         Ok(())
     }
@@ -147,7 +148,7 @@ impl Change<'_> {
                 title = lesson.title
             )
         };
-        self.record(None, None, text);
+        self.record(Kind::ClassRemoved, About::bramble(), text);
         Ok(())
     }
 }

@@ -6,7 +6,12 @@ use api::{SessionId, message};
 
 use crate::{
     lessons::{MAX_DEVICES, Pupil},
-    state::{State, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 impl Pupil {
@@ -67,7 +72,7 @@ impl Change<'_> {
         self.remove_join_events(namespace);
         self.with_pupil(namespace, |pupil| pupil.name = name);
         let text = message!("lessons.pupil-renamed", "A pupil in {title} was renamed.", title);
-        self.record(None, None, text);
+        self.record(Kind::Class, About::bramble(), text);
         Ok(())
     }
 
@@ -80,7 +85,7 @@ impl Change<'_> {
             "A pupil in {title} was signed out, and their devices were forgotten.",
             title
         );
-        self.record(None, None, text);
+        self.record(Kind::Class, About::bramble(), text);
         Ok(())
     }
 

@@ -5,7 +5,12 @@ use std::{collections::BTreeSet, sync::Arc};
 use api::{FunctionName, message, v1};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{State, apply::Change, outcome::Refusal};
+use crate::state::{
+    State,
+    activity::{About, Kind},
+    apply::Change,
+    outcome::Refusal,
+};
 
 /// New settings for a class. A field that is `None` leaves its setting unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +89,7 @@ impl Change<'_> {
                 title
             ),
         };
-        self.record(None, None, text);
+        self.record(Kind::Class, About::bramble(), text);
         if is_private != before.is_private {
             // Gateways need the new setting, because they hide a private function's errors from other callers.
             self.routes_changed();

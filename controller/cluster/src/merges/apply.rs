@@ -8,7 +8,12 @@ use api::{FunctionName, message};
 use super::{Merge, change_author, is_edited};
 use crate::{
     functions::{Function, secrets::Secret},
-    state::{State, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 impl Merge {
@@ -77,7 +82,7 @@ impl Change<'_> {
         }
         self.erase(&merge.from);
         let text = message!("lessons.work-merged", "Work was merged in {title}.", title);
-        self.record(None, None, text);
+        self.record(Kind::Class, About::bramble(), text);
         Ok(())
     }
 

@@ -8,7 +8,12 @@ use crate::{
     LessonAction,
     functions::source::SourceVersion,
     lessons::drafts::stored,
-    state::{State, apply::Change, command::Actor},
+    state::{
+        State,
+        activity::{About, Kind},
+        apply::Change,
+        command::Actor,
+    },
 };
 
 /// Returns the action that saves the drafts of the class `code` as functions such as `dice-draft-1`, if it has any.
@@ -55,7 +60,7 @@ impl Change<'_> {
             self.insert_asleep(spec, source);
             self.set_drafts(name.namespace(), rest);
             let text = message!("drafts.saved-as", "An unsaved draft was kept as {name}.", name);
-            self.record(Some(name), None, text);
+            self.record(Kind::Function, About::function(name), text);
         }
     }
 }

@@ -9,7 +9,7 @@ use api::v1;
 use crate::{
     access::namespaces::Namespace,
     roles::Role,
-    state::{State, command::Actor},
+    state::{State, activity::Kind, command::Actor},
 };
 
 /// Lists the left-over work, by namespace.
@@ -90,8 +90,7 @@ fn was_written_by_its_pupil(state: &State, name: &str) -> bool {
 }
 
 fn was_created_by_an_admin(state: &State, name: &str, namespace: &Namespace) -> bool {
-    let text = format!("Namespace {name} was created.");
-    state
-        .activity()
-        .any(|event| event.time == namespace.created && event.text == text)
+    state.activity().any(|event| {
+        event.kind == Kind::NamespaceCreated && event.time == namespace.created && event.names.contains(name)
+    })
 }

@@ -4,7 +4,11 @@
 //! on loading must therefore leave the outcome of every later command unchanged, and its result must be readable by the
 //! previous release.
 
+pub(crate) mod events;
+
 use crate::State;
 
 /// Converts a state that has just been decoded. Every stored or received state passes through here.
-pub(crate) fn state(_state: &mut State) {}
+pub(crate) fn state(state: &mut State) {
+    events::derive(state);
+}

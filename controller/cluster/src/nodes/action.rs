@@ -12,7 +12,14 @@ use crate::{
     nodes::{Authority, NodePhase, autopilot::ControllerPreference},
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
+    state::{
+        State,
+        action::FeatureAction,
+        activity::{About, kind_of_note},
+        apply::Change,
+        message_ids::stored,
+        outcome::Refusal,
+    },
 };
 
 /// A change to nodes and membership.
@@ -203,10 +210,10 @@ impl FeatureAction for NodeAction {
                 Ok(())
             }
             Self::NoteAttempt { function, text } => {
-                if let Some(function) = &function {
-                    change.emit_health(function, &text);
+                match function {
+                    Some(function) => change.record_health(function, text),
+                    None => change.record(kind_of_note(&text), About::bramble(), text),
                 }
-                change.record(function, None, text);
                 Ok(())
             }
             Self::SetController { id, controller } => change.set_controller(id, controller),

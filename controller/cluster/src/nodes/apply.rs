@@ -15,7 +15,11 @@ use api::{
 
 use crate::{
     nodes::{Node, NodePhase, autopilot::ControllerPreference},
-    state::{apply::Change, outcome::Refusal},
+    state::{
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 /// Maximum number of refused nodes that are remembered.
@@ -28,7 +32,7 @@ impl Change<'_> {
         }
         self.state.epoch = 1;
         let text = message!("nodes.founded", "The bramble {name} was founded.", name);
-        self.record(None, None, text);
+        self.record(Kind::Node, About::bramble(), text);
         self.state.name = name;
         self.state.settings.may_rename = may_rename;
         self.routes_changed();
@@ -66,7 +70,7 @@ impl Change<'_> {
         };
         self.state.nodes.insert(id, Arc::new(node));
         self.emit(EventKind::NodeJoined, None, Some(id), &text);
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         self.routes_changed();
     }
 
@@ -79,7 +83,7 @@ impl Change<'_> {
         }
         if refused.insert(id) {
             let text = message!("nodes.refused", "{name} was refused.", name);
-            self.record(None, Some(id), text);
+            self.record(Kind::Node, About::node(id), text);
         }
     }
 
@@ -98,7 +102,7 @@ impl Change<'_> {
         } else {
             message!("nodes.demoted", "{name} is no longer a controller.", name)
         };
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         self.routes_changed();
         Ok(())
     }
@@ -132,7 +136,7 @@ impl Change<'_> {
         if before != name {
             self.state.route_journal.restart(self.revision);
             let text = message!("nodes.renamed", "{before} was renamed to {name}.", before, name);
-            self.record(None, Some(id), text);
+            self.record(Kind::Node, About::node(id), text);
         }
         Ok(())
     }
@@ -197,7 +201,7 @@ impl Change<'_> {
             NodePhase::Up => {
                 let text = message!("nodes.back-online", "{name} is back online.", name);
                 self.emit(EventKind::NodeReturned, None, Some(id), &text);
-                self.record(None, Some(id), text);
+                self.record(Kind::Node, About::node(id), text);
             }
             NodePhase::Down => {
                 let text = match order {
@@ -209,7 +213,7 @@ impl Change<'_> {
                 };
                 let kind = order.map_or(EventKind::NodeLost, |_| EventKind::NodeStopped);
                 self.emit(kind, None, Some(id), &text);
-                self.record(None, Some(id), text);
+                self.record(Kind::Node, About::node(id), text);
                 self.forget_phases(id);
             }
         }
@@ -265,7 +269,7 @@ impl Change<'_> {
                 name
             )
         };
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         Ok(())
     }
 
@@ -292,7 +296,7 @@ impl Change<'_> {
             "{name} rejoined with a new SD card.",
             name = old_node.facts.name
         );
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         Ok(())
     }
 
@@ -302,7 +306,7 @@ impl Change<'_> {
         let text = message!("nodes.removed", "{name} was removed.", name);
         self.emit(EventKind::NodeRemoved, None, Some(id), &text);
         self.delete_node(id);
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         Ok(())
     }
 
@@ -329,7 +333,7 @@ impl Change<'_> {
             self.routes_changed();
             let text = message!("nodes.elected", "{name} is now the leader.", name);
             self.emit(EventKind::LeaderChanged, None, Some(id), &text);
-            self.record(None, Some(id), text);
+            self.record(Kind::Node, About::node(id), text);
         }
         Ok(())
     }

@@ -12,7 +12,14 @@ use serde::{Deserialize, Serialize};
 use crate::{
     packages::{Index, Lock, Wheel},
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
+    state::{
+        State,
+        action::FeatureAction,
+        activity::{About, Kind},
+        apply::Change,
+        message_ids::stored,
+        outcome::Refusal,
+    },
 };
 
 /// A change to Python packages.
@@ -94,7 +101,9 @@ impl FeatureAction for PackageAction {
             Self::PutWheel { sha256, wheel, evict } => change.put_wheel(sha256, wheel, &evict),
             Self::RemoveWheel { file } => return change.remove_wheel(&file),
             Self::SetPackageIndex { index } => change.set_package_index(index),
-            Self::NotePackages { function, text } => change.record(Some(function), None, text),
+            Self::NotePackages { function, text } => {
+                change.record(Kind::Function, About::function(function), text);
+            }
         }
         Ok(())
     }
@@ -189,7 +198,7 @@ impl Change<'_> {
                 name = function,
                 count
             );
-            self.record(Some(function), None, text);
+            self.record(Kind::Function, About::function(function), text);
         }
     }
 
@@ -207,7 +216,7 @@ impl Change<'_> {
         self.drop_unused_locks(|key, lock| {
             evict.contains(key) || lock.wheels().any(|hash| others.contains(hash))
         });
-        self.record(None, None, text);
+        self.record(Kind::Package, About::bramble(), text);
     }
 
     fn remove_wheel(&mut self, file: &str) -> Result<(), Refusal> {
@@ -219,14 +228,14 @@ impl Change<'_> {
             .retain(|sha256, _| !named.contains(sha256));
         self.drop_unused_locks(|_, lock| lock.wheels().any(|hash| named.contains(hash)));
         let text = message!("packages.removed", "The wheel {file} was removed.", file);
-        self.record(None, None, text);
+        self.record(Kind::PackageRemoved, About::bramble(), text);
         Ok(())
     }
 
     pub(crate) fn set_package_index(&mut self, index: Option<Index>) {
         self.state.packages.index = index;
         let text = message!("packages.index-changed", "The package index was changed.");
-        self.record(None, None, text);
+        self.record(Kind::Package, About::bramble(), text);
     }
 
     fn wheels_where(&self, matches: impl Fn(&Wheel) -> bool) -> BTreeSet<String> {

@@ -15,6 +15,7 @@ use crate::{
     nodes::NodePhase,
     placement::{FunctionPrecondition, PhaseChange, Placement, Preconditions, Replica},
     state::{
+        activity::{About, Kind},
         apply::Change,
         outcome::{Refusal, Stale},
     },
@@ -129,7 +130,11 @@ impl Change<'_> {
             node = self.state.node_name(placement.node)
         );
         if !self.is_scaled_by_load(&placement.function) {
-            self.record(Some(placement.function.clone()), Some(placement.node), text);
+            self.record(
+                Kind::Function,
+                About::new(Some(placement.function.clone()), Some(placement.node)),
+                text,
+            );
         }
         self.desired_changed(placement.node);
         let replica = Replica {
@@ -270,10 +275,13 @@ impl Change<'_> {
             ),
             Phase::Starting | Phase::Frozen | Phase::Stopped | Phase::Draining => return,
         };
-        if change.phase == Phase::Failing {
+        let kind = if change.phase == Phase::Failing {
             self.emit(EventKind::ReplicaFailed, Some(&function), Some(node), &text);
-        }
-        self.record(Some(function), Some(node), text);
+            Kind::ReplicaFailed
+        } else {
+            Kind::Function
+        };
+        self.record(kind, About::new(Some(function), Some(node)), text);
     }
 
     /// Whether the autoscaler sets the number of replicas. If so, no event is recorded when a replica is placed or

@@ -14,7 +14,13 @@ use crate::{
     queue::events::Subject,
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        action::FeatureAction,
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 /// A change to problems or notifications.
@@ -147,7 +153,11 @@ impl Change<'_> {
             title = problem.details.title
         );
         self.emit_for_problem(EventKind::ProblemBegan, &problem, &text);
-        self.record(problem.function.clone(), problem.node, text);
+        self.record(
+            Kind::Problem,
+            About::new(problem.function.clone(), problem.node),
+            text,
+        );
         let problems = self.problems();
         problems.open.insert(
             problem.key.clone(),
@@ -184,7 +194,7 @@ impl Change<'_> {
             title = problem.details.title
         );
         self.emit_for_problem(EventKind::ProblemEnded, &problem, &text);
-        self.record(problem.function, problem.node, text);
+        self.record(Kind::Problem, About::new(problem.function, problem.node), text);
     }
 
     fn emit_for_problem(&mut self, kind: EventKind, problem: &Problem, text: &str) {
@@ -230,7 +240,11 @@ impl Change<'_> {
             "A problem was muted: {title}.",
             title = problem.details.title
         );
-        self.record(problem.function.clone(), problem.node, text);
+        self.record(
+            Kind::Problem,
+            About::new(problem.function.clone(), problem.node),
+            text,
+        );
         self.problems().muted.insert(problem.key.clone(), mute);
     }
 
@@ -241,7 +255,7 @@ impl Change<'_> {
                 "A problem was unmuted: {title}.",
                 title = problem.details.title
             );
-            self.record(problem.function, problem.node, text);
+            self.record(Kind::Problem, About::new(problem.function, problem.node), text);
             self.problems().queue_alerts();
         }
     }
@@ -262,7 +276,7 @@ impl Change<'_> {
             }
             message!("problems.receiver-removed", "Notifications were turned off.")
         };
-        self.record(None, None, text);
+        self.record(Kind::Problem, About::bramble(), text);
     }
 
     pub(crate) fn set_heartbeat(&mut self, url: Option<Sealed>) {
@@ -275,7 +289,7 @@ impl Change<'_> {
             message!("problems.heartbeat-removed", "The heartbeat was turned off.")
         };
         self.problems().heartbeat = url;
-        self.record(None, None, text);
+        self.record(Kind::Problem, About::bramble(), text);
     }
 }
 

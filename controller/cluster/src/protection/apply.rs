@@ -7,7 +7,10 @@ use api::{
     protection::{ALLOW, ALLOW_FROM, AUTH, EGRESS, Policy},
 };
 
-use crate::state::apply::Change;
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+};
 
 /// The length at which a notice cuts a list of addresses short.
 const MAX_QUOTED_BYTES: usize = 100;
@@ -26,7 +29,7 @@ impl Change<'_> {
                 name
             ),
         };
-        self.record(Some(name.clone()), None, text);
+        self.record(Kind::Function, About::function(name.clone()), text);
         self.resend(|function| function == name);
     }
 
@@ -35,7 +38,7 @@ impl Change<'_> {
         let function = self.state.function(name);
         let notes = function.map_or_default(|function| kept_notes(&function.spec, kept));
         for note in notes {
-            self.record(Some(name.clone()), None, note);
+            self.record(Kind::Function, About::function(name.clone()), note);
         }
     }
 
@@ -66,7 +69,7 @@ impl Change<'_> {
                 name
             )
         };
-        self.record(None, None, text);
+        self.record(Kind::Namespace, About::name(name), text);
         self.resend(|function| function.namespace() == name);
     }
 

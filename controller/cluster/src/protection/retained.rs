@@ -21,7 +21,13 @@ use crate::{
         shares::{Resource, settings_bytes, share},
         users::User,
     },
-    state::{State, apply::Change, command::Expect, outcome::Refusal},
+    state::{
+        State,
+        activity::{About, Kind},
+        apply::Change,
+        command::Expect,
+        outcome::Refusal,
+    },
 };
 
 /// The room for the rules of all removed functions. Most count as 1 KiB.
@@ -205,7 +211,7 @@ impl Change<'_> {
                     "The rules of the removed function {name} were forgotten to make room for newer ones.",
                     name
                 );
-                self.record(Some(name.clone()), None, text);
+                self.record(Kind::Function, About::function(name.clone()), text);
             }
         }
         Ok(())

@@ -9,7 +9,11 @@ use api::{FunctionName, Message, Timestamp, message, queue::events::EventKind};
 
 use crate::{
     queue::{CallBatch, Queue, QueuedCall},
-    state::{apply::Change, message_ids::stored},
+    state::{
+        activity::{About, Kind},
+        apply::Change,
+        message_ids::stored,
+    },
 };
 
 impl Change<'_> {
@@ -59,7 +63,7 @@ impl Change<'_> {
             });
             if function.is_some() {
                 self.emit(EventKind::CallFailed, function.as_ref(), None, &text);
-                self.record(function, None, text);
+                self.record(Kind::CallFailed, About::new(function, None), text);
             }
         }
     }

@@ -9,7 +9,13 @@ use super::{Contents, Replacement};
 use crate::{
     nodes::NodePhase,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        action::FeatureAction,
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 /// A change to a replacement. Each can safely be repeated.
@@ -88,7 +94,7 @@ impl Change<'_> {
         self.state.replacements = records;
         self.set_drain(old, true, true);
         let text = message!("replace.started", "{name} is being replaced.", name);
-        self.record(None, Some(old), text);
+        self.record(Kind::Replacement, About::node(old), text);
         Ok(())
     }
 
@@ -139,7 +145,7 @@ impl Change<'_> {
         } else {
             message!("replace.finished", "The replacement of {name} is finished.", name)
         };
-        self.record(None, Some(record.new.unwrap_or(old)), text);
+        self.record(Kind::Replacement, About::node(record.new.unwrap_or(old)), text);
     }
 
     fn set_drain(&mut self, id: NodeId, cordoned: bool, drained: bool) {

@@ -11,7 +11,13 @@ use serde::{Deserialize, Serialize};
 use crate::{
     roles::{Permission, Requirement},
     settings::{https::HttpsChange, sticks::StickBackups},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        action::FeatureAction,
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 /// A change to settings.
@@ -147,7 +153,7 @@ impl Change<'_> {
         if std::mem::replace(&mut self.state.settings.gateway, settings.clone()) != settings {
             self.routes_changed();
             let text = message!("settings.gateway-changed", "The gateway settings were changed.");
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 
@@ -174,7 +180,7 @@ impl Change<'_> {
                 quiet
             ),
         };
-        self.record(None, None, text);
+        self.record(Kind::Setting, About::bramble(), text);
     }
 
     /// Stores the sleep setting. The leader then resends every node's desired replicas, because each replica's entry
@@ -199,7 +205,7 @@ impl Change<'_> {
                 "Functions now sleep only if they have a sleep label."
             ),
         };
-        self.record(None, None, text);
+        self.record(Kind::Setting, About::bramble(), text);
     }
 
     pub(crate) fn set_stick_backups(&mut self, sticks: Option<StickBackups>) {
@@ -215,7 +221,7 @@ impl Change<'_> {
         };
         self.state.settings.sticks = sticks;
         self.problems().backup_failures.clear();
-        self.record(None, None, text);
+        self.record(Kind::Setting, About::bramble(), text);
     }
 
     pub(crate) fn set_portal_name(&mut self, name: Option<String>) {
@@ -226,7 +232,7 @@ impl Change<'_> {
                 "The portal was renamed to {name}.",
                 name = self.state.shown_name()
             );
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 
@@ -254,7 +260,7 @@ impl Change<'_> {
         if self.state.settings.local_name != local_name {
             self.state.settings.local_name = local_name;
             self.routes_changed();
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 
@@ -268,15 +274,15 @@ impl Change<'_> {
                 ),
             };
             self.state.settings.time_zone = zone;
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 
     pub(crate) fn set_job_limits(&mut self, limits: JobLimits) {
         if std::mem::replace(&mut self.state.settings.job_limits, limits) != limits {
             self.record(
-                None,
-                None,
+                Kind::Setting,
+                About::bramble(),
                 message!("jobs.limits-changed", "The limits for jobs were changed."),
             );
         }
@@ -288,7 +294,7 @@ impl Change<'_> {
                 "runs.limits-changed",
                 "The time limit for console runs was changed."
             );
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 
@@ -305,7 +311,7 @@ impl Change<'_> {
                 ),
             };
             self.state.settings.show_code = code;
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 
@@ -349,7 +355,7 @@ impl Change<'_> {
         https.revision = self.revision;
         self.routes_changed();
         if let Some(text) = text {
-            self.record(None, None, text);
+            self.record(Kind::Setting, About::bramble(), text);
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::{
     },
     lessons::Pupil,
     state::{
+        activity::{About, Kind},
         apply::{Change, Limits},
         command::Expect,
         outcome::Refusal,
@@ -79,7 +80,7 @@ impl Change<'_> {
             task,
             title = lesson.title
         );
-        self.record(Some(task.clone()), None, text);
+        self.record(Kind::Function, About::function(task.clone()), text);
         Ok(())
     }
 
@@ -129,7 +130,7 @@ impl Change<'_> {
             old,
             new = new.name()
         );
-        self.record(Some(old.clone()), None, text);
+        self.record(Kind::Function, About::function(old.clone()), text);
     }
 
     pub(super) fn mark_handout(&mut self, pupil: &str, name: &str) {
@@ -210,7 +211,7 @@ impl Change<'_> {
             task,
             title = lesson.title
         );
-        self.record(Some(task.clone()), None, text);
+        self.record(Kind::Function, About::function(task.clone()), text);
         Ok(())
     }
 

@@ -7,7 +7,12 @@ use api::{
 };
 
 use crate::{
-    state::{apply::Change, message_ids::stored, outcome::Refusal},
+    state::{
+        activity::{About, Kind},
+        apply::Change,
+        message_ids::stored,
+        outcome::Refusal,
+    },
     updates::{Update, UpdateChange},
 };
 
@@ -41,7 +46,7 @@ impl Change<'_> {
                             version
                         ),
                     };
-                    self.record(None, Some(node), text);
+                    self.record(Kind::Update, About::node(node), text);
                 }
             }
             UpdateChange::Stop { number, reason } => {
@@ -55,7 +60,7 @@ impl Change<'_> {
                         reason
                     );
                     self.emit(EventKind::UpdateStopped, None, None, &text);
-                    self.record(None, None, text);
+                    self.record(Kind::Update, About::bramble(), text);
                 }
             }
             UpdateChange::SetAddress { address } => self.state.updates.address = address,
@@ -86,7 +91,7 @@ impl Change<'_> {
             ),
         };
         self.emit(EventKind::UpdateStarted, None, None, &text);
-        self.record(None, None, text);
+        self.record(Kind::Update, About::bramble(), text);
     }
 
     /// The latest update, if it has this number.

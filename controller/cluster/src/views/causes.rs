@@ -51,7 +51,8 @@ pub fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionN
 
 /// Returns `event` without a cause.
 pub fn event(event: v1::Event) -> v1::Event {
-    let text = (event.function.as_ref()).and_then(|function| without_cause(function, &event.text));
+    let function = event.function.as_deref().filter(|_| event.kind.has_cause());
+    let text = function.map(without_cause);
     v1::Event {
         text: text.unwrap_or(event.text),
         ..event

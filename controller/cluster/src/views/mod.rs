@@ -548,6 +548,7 @@ fn event(state: &State, event: &Event) -> v1::Event {
     let node = event.node.and_then(|id| state.node(id));
     v1::Event {
         time: event.time.to_rfc3339(),
+        kind: event.kind,
         actor: event.actor.to_string(),
         function: event.function.as_ref().map(ToString::to_string),
         node: node.map(|node| node.facts.name.clone()),

@@ -10,16 +10,12 @@ use crate::{
     access::visibility::{Audience, is_about_shared_problem, is_private_namespace},
     leader::memory::LeaderMemory,
     lessons,
-    state::{State, activity::Event, command::Actor},
+    state::{
+        State,
+        activity::{Event, Kind},
+        command::Actor,
+    },
 };
-
-/// The features whose events never name a pupil.
-const FEATURES_WITHOUT_PUPILS: [&str; 8] = [
-    "apps", "backup", "clocks", "images", "nodes", "problems", "settings", "updates",
-];
-
-/// The features whose events concern only the Pis, and never name a function, an image or an app.
-const FEATURES_OF_NODES: [&str; 4] = ["clocks", "nodes", "problems", "updates"];
 
 /// A list entry with a different version for each audience. A user gets the first version whose audience includes them,
 /// or nothing if there is no such version.
@@ -128,7 +124,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
         let shown = event(state, stored);
         let audience = match &stored.function {
             Some(name) => return Restricted::of_function(state, name, shown.clone(), causes::event(shown)),
-            None if feature(stored) == Some("problems")
+            None if stored.kind == Kind::Problem
                 && stored.node.is_none()
                 && !is_about_shared_problem(&stored.text) =>
             {
@@ -137,14 +133,13 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
             // Actions by a pupil in a private class, such as changing a secret.
             None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
             None if has_private_class && may_name_pupil(stored) => Audience::Staff,
-            None if feature(stored).is_some_and(|feature| FEATURES_OF_NODES.contains(&feature)) => {
-                Audience::Everyone
-            }
+            // These concern only the Pis, and never name a function, an image or an app.
+            None if matches!(stored.kind, Kind::Node | Kind::Problem | Kind::Update) => Audience::Everyone,
             None => Audience::Unlimited,
         };
-        // An event about a secret does not record its namespace, but whoever made the change may see it.
+        // Whoever changed a secret may see that.
         let own = match &stored.actor {
-            Actor::User(user) if stored.function.is_none() && feature(stored) == Some("secrets") => {
+            Actor::User(user) if matches!(stored.kind, Kind::Secret | Kind::SecretRemoved) => {
                 Some((Audience::User(user.clone()), shown.clone()))
             }
             _ => None,
@@ -154,15 +149,20 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
     state.activity().rev().map(restrict).collect()
 }
 
-/// Returns the feature that recorded `event`.
-fn feature(event: &Event) -> Option<&str> {
-    event.text.id()?.id.split('.').next()
-}
-
-/// Whether `event` might name a pupil. Events do not record which user or namespace they mention, so this errs on the
-/// side of privacy.
+/// Whether `event` might name a pupil. This errs on the side of privacy, because a pupil may have left their class.
 fn may_name_pupil(event: &Event) -> bool {
-    event.node.is_none() && !feature(event).is_some_and(|feature| FEATURES_WITHOUT_PUPILS.contains(&feature))
+    let is_impersonal = matches!(
+        event.kind,
+        Kind::App
+            | Kind::AppRemoved
+            | Kind::Backup
+            | Kind::Image
+            | Kind::Node
+            | Kind::Problem
+            | Kind::Setting
+            | Kind::Update
+    );
+    !event.names.is_empty() || (event.node.is_none() && !is_impersonal)
 }
 
 /// Lists the classes without their join codes, so that a user who may view a class cannot join it as a pupil. Pupils

@@ -8,7 +8,7 @@ use crate::{
     leader::memory::LeaderMemory,
     nodes::NodePhase,
     placement::Replica,
-    state::{State, command::Actor},
+    state::{State, activity::Kind, command::Actor},
 };
 
 /// Describes a function's status, the state of each replica, and possible fixes.
@@ -128,8 +128,7 @@ fn replica_status(state: &State, memory: &LeaderMemory, id: ReplicaId, replica: 
 /// Returns the event that explains the current number of replicas, unless a user chose that number.
 fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<Message> {
     let mut events = state.activity_since(function.updated).rev();
-    // Match on the text, because events stored by older releases have no message id.
-    let event = events
-        .find(|event| event.function.as_ref() == Some(name) && event.text.contains(" was scaled from "))?;
+    let event =
+        events.find(|event| event.function.as_ref() == Some(name) && event.kind == Kind::FunctionScaled)?;
     (event.actor == Actor::Bramble).then(|| event.text.clone())
 }

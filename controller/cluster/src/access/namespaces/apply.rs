@@ -13,6 +13,7 @@ use crate::{
     },
     lessons::Pupil,
     state::{
+        activity::{About, Kind},
         apply::Change,
         command::{Actor, Expect},
         limit::{self, too_many},
@@ -100,6 +101,11 @@ impl Change<'_> {
             (Some(_), _) => message!("namespaces.changed", "Namespace {name} was changed.", name),
             (None, _) => message!("namespaces.created", "Namespace {name} was created.", name),
         };
+        let kind = if before.is_some() {
+            Kind::Namespace
+        } else {
+            Kind::NamespaceCreated
+        };
         let grant = grant_event(&name, before.as_deref(), &namespace);
         let (created, pupil) = match before {
             Some(before) => (before.created, before.pupil.clone()),
@@ -113,9 +119,9 @@ impl Change<'_> {
         let before = self.replica_egress(&name);
         self.store_namespace(name.clone(), namespace)?;
         let after = self.replica_egress(&name);
-        self.record(None, None, text);
+        self.record(kind, About::name(&name), text);
         if let Some(grant) = grant {
-            self.record(None, None, grant);
+            self.record(Kind::Namespace, About::name(&name), grant);
         }
         let changed = before.into_iter().filter(|(id, old)| after.get(id) != Some(old));
         Ok(changed.collect())
@@ -178,7 +184,7 @@ impl Change<'_> {
             "Namespace {name} was removed, including its functions and secrets.",
             name
         );
-        self.record(None, None, text);
+        self.record(Kind::NamespaceRemoved, About::name(name), text);
         Ok(())
     }
 

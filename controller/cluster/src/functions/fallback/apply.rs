@@ -10,6 +10,7 @@ use crate::{
     functions::Function,
     state::{
         State,
+        activity::{About, Kind},
         apply::Change,
         message_ids::stored,
         outcome::{Refusal, Stale},
@@ -87,23 +88,27 @@ impl Change<'_> {
             }
         }
         self.forget_old_versions(name);
-        let text = match stage.filter(|stage| *stage != before.stage) {
-            Some(Stage::NotReady | Stage::Failed) if !before.stage.falls_back() => message!(
-                "functions.fell-back",
-                "The update of {name} does not work, so its previous version serves: {reason}.",
-                name,
-                reason
+        let (kind, text) = match stage.filter(|stage| *stage != before.stage) {
+            Some(Stage::NotReady | Stage::Failed) if !before.stage.falls_back() => (
+                Kind::FunctionReverted,
+                message!(
+                    "functions.fell-back",
+                    "The update of {name} does not work, so its previous version serves: {reason}.",
+                    name,
+                    reason
+                ),
             ),
-            Some(Stage::Serving) if before.stage.falls_back() => {
+            Some(Stage::Serving) if before.stage.falls_back() => (
+                Kind::Function,
                 message!(
                     "functions.update-recovered",
                     "The update of {name} is ready after all.",
                     name
-                )
-            }
+                ),
+            ),
             _ => return Ok(()),
         };
-        self.record(Some(name.clone()), None, text);
+        self.record(kind, About::function(name.clone()), text);
         Ok(())
     }
 }

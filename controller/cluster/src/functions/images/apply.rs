@@ -9,6 +9,7 @@ use api::{
 };
 
 use crate::state::{
+    activity::{About, Kind},
     apply::Change,
     outcome::{Refusal, Stale},
 };
@@ -43,11 +44,11 @@ impl Change<'_> {
                     name,
                     problem
                 );
-                self.record(Some(name.clone()), None, text);
+                self.record(Kind::FunctionWaiting, About::function(name.clone()), text);
             }
             None if had_a_problem => {
                 let text = message!("images.found", "Image {image} was found for {name}.", image, name);
-                self.record(Some(name.clone()), None, text);
+                self.record(Kind::Function, About::function(name.clone()), text);
             }
             None => {}
         }
@@ -56,7 +57,7 @@ impl Change<'_> {
 
     pub(crate) fn put_image(&mut self, name: String, facts: Arc<ImageFacts>) {
         let text = message!("images.pushed", "Image {name} was pushed to the bramble.", name);
-        self.record(None, None, text);
+        self.record(Kind::Image, About::bramble(), text);
         self.state.pushed.insert(name, facts);
     }
 
@@ -65,7 +66,7 @@ impl Change<'_> {
             return Err(Refusal::NoSuchImage(name.to_owned()));
         }
         let text = message!("images.removed", "Image {name} was removed.", name);
-        self.record(None, None, text);
+        self.record(Kind::Image, About::bramble(), text);
         Ok(())
     }
 
@@ -77,6 +78,6 @@ impl Change<'_> {
             size = cleaned.freed_bytes / 1_000_000,
             images = cleaned.images.join(", ")
         );
-        self.record(None, Some(node), text);
+        self.record(Kind::Image, About::node(node), text);
     }
 }

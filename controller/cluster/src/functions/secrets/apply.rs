@@ -7,7 +7,12 @@ use api::{NodeId, message};
 use crate::{
     functions::secrets::{Keyring, Secret, SecretName},
     sealed::Sealed,
-    state::{apply::Change, command::Expect, outcome::Refusal},
+    state::{
+        activity::{About, Kind},
+        apply::Change,
+        command::Expect,
+        outcome::Refusal,
+    },
 };
 
 impl Change<'_> {
@@ -35,7 +40,7 @@ impl Change<'_> {
         } else {
             message!("secrets.created", "Secret {name} was created.", name)
         };
-        self.record(None, None, text);
+        self.record(Kind::Secret, About::name(name.namespace()), text);
         Ok(())
     }
 
@@ -45,7 +50,7 @@ impl Change<'_> {
             return Err(Refusal::NoSuchSecret(name.clone()));
         }
         let text = message!("secrets.removed", "Secret {name} was removed.", name);
-        self.record(None, None, text);
+        self.record(Kind::SecretRemoved, About::name(name.namespace()), text);
         Ok(())
     }
 

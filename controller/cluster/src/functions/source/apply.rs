@@ -15,7 +15,7 @@ use crate::{
         source::{MAX_BYTES, SourceVersion, bytes, retained_versions, total_bytes},
     },
     state::{
-        activity::Event,
+        activity::{About, Event, Kind},
         apply::{Change, Limits},
         command::{Actor, Expect},
         outcome::Refusal,
@@ -267,7 +267,7 @@ impl Change<'_> {
         let is_recent =
             |event: &Event| text == event.text && event.actor == *self.actor && self.is_recent(event);
         if !self.state.activity().any(is_recent) {
-            self.record(Some(name.clone()), None, text);
+            self.record(Kind::FunctionDeployed, About::function(name.clone()), text);
         }
     }
 }

@@ -9,7 +9,12 @@ use api::{FunctionName, Message, Timestamp, backoff::Backoff, message, queue::ev
 
 use crate::{
     functions::Function,
-    state::{State, activity::REPEAT_WINDOW, apply::Change},
+    migrate::events::is_recovery_without_id,
+    state::{
+        State,
+        activity::{About, Kind, REPEAT_WINDOW},
+        apply::Change,
+    },
     time::Moment,
 };
 
@@ -22,7 +27,6 @@ const BURST: u32 = 32;
 /// After a burst, a [`Budget`] allows one more event per this interval.
 const REFILL: Duration = Duration::from_secs(15 * 60);
 
-// Do not reword these two messages, because every controller must recognise them in `Change::emit_health`.
 pub(super) fn failing(function: &FunctionName, error: &Message) -> Message {
     message!(
         "status.started-failing",
@@ -41,14 +45,17 @@ pub(super) fn recovered(function: &FunctionName) -> Message {
 }
 
 impl Change<'_> {
-    /// Emits an event if `text` reports that `function` is failing or has recovered. The text itself is compared,
-    /// because a stored note has no field for the event kind and may have lost its message id.
-    pub(crate) fn emit_health(&mut self, function: &FunctionName, text: &str) {
-        if text.starts_with(failing(function, &Message::default()).as_str()) {
-            self.emit(EventKind::FunctionFailing, Some(function), None, text);
-        } else if text == recovered(function).as_str() {
-            self.emit(EventKind::FunctionRecovered, Some(function), None, text);
-        }
+    /// Records a note about the health of `function`, which is either [`failing`] or [`recovered`]. Only the first can
+    /// be too long to keep its id.
+    pub(crate) fn record_health(&mut self, function: FunctionName, note: Message) {
+        let is_recovery = note.id() == recovered(&function).id() || is_recovery_without_id(&note);
+        let (kind, trigger) = if is_recovery {
+            (Kind::FunctionRecovered, EventKind::FunctionRecovered)
+        } else {
+            (Kind::FunctionFailing, EventKind::FunctionFailing)
+        };
+        self.emit(trigger, Some(&function), None, &note);
+        self.record(kind, About::function(function), note);
     }
 }
 
@@ -67,19 +74,14 @@ pub(super) struct Announced {
 }
 
 impl Announced {
-    /// Reads the function's last recorded health from the activity list. Events are matched by text, because stored
-    /// events may have lost their message id.
+    /// Reads the function's last recorded health from the activity list.
     pub(super) fn read(state: &State, name: &FunctionName, function: &Function) -> Self {
-        let (failing, recovered) = (failing(name, &Message::default()), recovered(name));
-        // Also recognise the wording that version 0.7 used.
-        let earlier = format!("Calls to {name} are failing.");
-        let is_failure = |text: &str| text.starts_with(failing.as_str()) || text.starts_with(&earlier);
         let last = state
             .activity_since(function.created)
             .rev()
             .filter(|event| event.function.as_ref() == Some(name))
-            .find(|event| is_failure(&event.text) || recovered == event.text);
-        let recovery = last.filter(|event| recovered == event.text);
+            .find(|event| matches!(event.kind, Kind::FunctionFailing | Kind::FunctionRecovered));
+        let recovery = last.filter(|event| event.kind == Kind::FunctionRecovered);
         Self {
             is_failing: last.is_some() && recovery.is_none(),
             recovered_at: recovery.map(|event| event.time),

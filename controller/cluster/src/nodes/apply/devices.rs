@@ -2,7 +2,11 @@
 
 use api::{Devices, NodeId, message};
 
-use crate::state::{apply::Change, outcome::Refusal};
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+    outcome::Refusal,
+};
 
 impl Change<'_> {
     /// Sets the devices that functions may use on a node. The node's set of desired replicas gets a new generation,
@@ -31,7 +35,7 @@ impl Change<'_> {
         node.devices_allowed = devices;
         node.epoch = revision;
         node.generation = revision;
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         Ok(())
     }
 }

@@ -4,7 +4,11 @@ use std::sync::Arc;
 
 use api::{message, nodes::join::BrambleId};
 
-use crate::state::{apply::Change, outcome::Refusal};
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+    outcome::Refusal,
+};
 
 impl Change<'_> {
     /// Dissolves the bramble. Nodes leave as soon as they are notified, so each node's set of desired replicas is
@@ -29,7 +33,7 @@ impl Change<'_> {
             "This bramble was dissolved, and its Pis are joining bramble {into}.",
             into
         );
-        self.record(None, None, text);
+        self.record(Kind::Node, About::bramble(), text);
         Ok(())
     }
 }

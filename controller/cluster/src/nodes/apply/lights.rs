@@ -2,8 +2,11 @@
 
 use api::{NodeId, Timestamp, message};
 
-use crate::state::apply::Change;
 use crate::state::outcome::Refusal;
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+};
 
 impl Change<'_> {
     pub(crate) fn identify(&mut self, id: NodeId, until: Option<Timestamp>) -> Result<(), Refusal> {
@@ -21,7 +24,7 @@ impl Change<'_> {
                     "{name} is blinking its status light to identify itself.",
                     name
                 );
-                self.record(None, Some(id), text);
+                self.record(Kind::Node, About::node(id), text);
             }
             None => {
                 self.state.identify.remove(&id);

@@ -6,7 +6,11 @@ use api::{NodeId, message, nodes::power::PowerAction};
 
 use crate::{
     nodes::power::PowerOrder,
-    state::{apply::Change, outcome::Refusal},
+    state::{
+        activity::{About, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
 };
 
 impl Change<'_> {
@@ -23,7 +27,7 @@ impl Change<'_> {
             "{name} is being drained: it accepts no new replicas, and its current ones are moving to other Pis.",
             name = node.facts.name
         );
-        self.record(None, Some(id), text);
+        self.record(Kind::Node, About::node(id), text);
         Ok(())
     }
 
@@ -61,7 +65,7 @@ impl Change<'_> {
             node.power = Some(PowerOrder { action, incarnation });
             node.epoch = revision;
         }
-        self.record(None, only, text);
+        self.record(Kind::Node, About::new(None, only), text);
         Ok(())
     }
 }

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use api::{NodeId, Revision, Timestamp, message};
 
-use crate::state::apply::Change;
 use crate::state::{State, command::Actor};
+use crate::state::{
+    activity::{About, Kind},
+    apply::Change,
+};
 
 /// The number of revisions that a recovery skips. It exceeds the number that the recovered state could have missed.
 /// Replicas placed by the lost controllers may still be running, so their version numbers must not be reused.
@@ -70,7 +73,7 @@ impl Change<'_> {
             "The bramble was recovered from the copy on {name}.",
             name
         );
-        self.record(None, Some(on), text);
+        self.record(Kind::Node, About::node(on), text);
     }
 }
 

@@ -43,25 +43,13 @@ const MAX_PENDING: usize = 1024;
 /// The maximum length of an event's description.
 const MAX_TEXT_BYTES: usize = 1024;
 
-/// The phrases of the events that give a cause. Events are matched by text, because stored ones may have lost their id.
-const EVENTS_WITH_CAUSE: [&str; 5] = [
-    " are failing.",
-    " does not work, so ",
-    " failed on ",
-    " is waiting for its image: ",
-    " reported an error: ",
-];
-
-/// Returns the text that replaces an event about `function`, if the event gives a cause.
-pub(crate) fn without_cause(function: &str, text: &str) -> Option<api::Message> {
-    let has_cause = EVENTS_WITH_CAUSE.iter().any(|phrase| text.contains(phrase));
-    has_cause.then(|| {
-        api::message!(
-            "privacy.event-withheld",
-            "{function} has failed. Only users who can change it can see why.",
-            function
-        )
-    })
+/// Returns the text that replaces an event which gives the cause of a failure of `function`.
+pub(crate) fn without_cause(function: &str) -> api::Message {
+    api::message!(
+        "privacy.event-withheld",
+        "{function} has failed. Only users who can change it can see why.",
+        function
+    )
 }
 
 /// The events that have not been turned into calls yet.
@@ -105,9 +93,10 @@ impl Event {
     /// Returns the event as `subscriber` receives it. The cause of a failure stays in its function's namespace.
     fn body(&self, state: &State, subscriber: &FunctionName) -> TriggerEvent {
         let subject = self.subject.function.as_ref();
+        let has_cause = matches!(self.kind, EventKind::FunctionFailing | EventKind::ReplicaFailed);
         let reduced = subject
-            .filter(|function| function.namespace() != subscriber.namespace())
-            .and_then(|function| without_cause(&function.to_string(), &self.text));
+            .filter(|function| has_cause && function.namespace() != subscriber.namespace())
+            .map(|function| without_cause(&function.to_string()));
         TriggerEvent {
             // The epoch keeps the id unique. Recovering from an outdated copy of the state reuses event numbers, but
             // starts a new epoch.

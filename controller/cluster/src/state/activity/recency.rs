@@ -4,11 +4,8 @@ use api::Timestamp;
 
 use super::{Event, REPEAT_WINDOW};
 use crate::{
-    state::{
-        State,
-        apply::Change,
-        versions::{Release, controllers_before},
-    },
+    migrate::events::is_future_recent,
+    state::{State, apply::Change},
     time::has_passed,
 };
 
@@ -27,9 +24,7 @@ impl State {
 impl Change<'_> {
     /// Whether `event` was recorded within [`REPEAT_WINDOW`] of this command.
     pub(crate) fn is_recent(&self, event: &Event) -> bool {
-        // Controllers before 0.8 treat every event with a future timestamp as recent. Do the same while any of them
-        // remain, because all controllers must reach the same result.
         !has_passed(event.time, REPEAT_WINDOW, self.at)
-            || (event.time > self.at && !controllers_before(self.state, Release::V0_8).is_empty())
+            || (event.time > self.at && is_future_recent(self.state))
     }
 }

@@ -21,7 +21,12 @@ use crate::{
             storage,
         },
     },
-    state::{State, activity::Event, apply::Change, outcome::Refusal},
+    state::{
+        State,
+        activity::{About, Event, Kind},
+        apply::Change,
+        outcome::Refusal,
+    },
     time::has_passed,
 };
 
@@ -155,7 +160,7 @@ impl Change<'_> {
     pub(super) fn record_once(&mut self, name: &FunctionName, text: Message) {
         let is_repeat = |event: &Event| event.text == text && self.is_recent(event);
         if !self.state.activity().any(is_repeat) {
-            self.record(Some(name.clone()), None, text);
+            self.record(Kind::Function, About::function(name.clone()), text);
         }
     }
 }
