@@ -1,10 +1,11 @@
-//! Golden files for event subscriptions and the outbox, and a check of the JSON that functions receive.
+//! Golden files for the activity list, event subscriptions and the outbox, and a check of the JSON that functions receive.
 
 use std::sync::Arc;
 
 use api::{FunctionSpec, Timestamp};
 use cluster::{
-    Command, FunctionAction, State,
+    AccessAction, BackupAction, Command, FunctionAction, State,
+    access::namespaces::Namespace,
     queue::{
         QueuedCall,
         events::{LoopGuard, plan},
@@ -56,4 +57,23 @@ fn event_triggers_match_their_golden_files() {
         serde_json::from_slice::<Value>(&batch.calls[0].body).unwrap(),
         expected
     );
+}
+
+#[test]
+fn kinds_and_subjects_of_events_match_their_golden_file() {
+    let namespace = AccessAction::PutNamespace {
+        name: "lab".to_owned(),
+        namespace: Namespace::default(),
+        expect: Expect::Absent,
+    };
+    let note = BackupAction::note("dice.lab is damaged.".into(), None, false);
+    let mut state = State::default();
+    for command in [
+        Command::by_user("ada", AT, namespace),
+        deploy("bell", &json!({})),
+        Command::by_bramble(AT, note),
+    ] {
+        state.apply(command).into_result().unwrap();
+    }
+    matches_golden("state-activity", &state);
 }
