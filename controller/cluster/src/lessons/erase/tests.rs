@@ -42,11 +42,7 @@ fn busy(world: World, pupil: &str) -> World {
         })
         .namespace(pupil, namespace)
         .does(NodeAction::note_about(&name("env"), error))
-        .does(BackupAction::note(
-            format!("{game} is damaged.").into(),
-            None,
-            false,
-        ))
+        .does(BackupAction::note(format!("{game} is damaged."), None, false))
         .does(FunctionAction::RemoveFunction { name: name(&game) })
         .user(pupil, Role::Deployer, Some(pupil))
         .does(AccessAction::SaveUser {

@@ -66,7 +66,7 @@ fn kinds_and_subjects_of_events_match_their_golden_file() {
         namespace: Namespace::default(),
         expect: Expect::Absent,
     };
-    let note = BackupAction::note("dice.lab is damaged.".into(), None, false);
+    let note = BackupAction::note("dice.lab is damaged.", None, false);
     let mut state = State::default();
     for command in [
         Command::by_user("ada", AT, namespace),
