@@ -219,13 +219,16 @@ mod tests {
                 "made_at": "2026-03-04T05:06:07.890Z", "images": {"db": "db:1", "web": "wiki:2"},
                 "reason": {"text": "Before a failed update"},
             },
-            {"id": "4", "app": "shop", "node": "pi", "reusable": false, "for_rollback": true, "bytes": null},
+            {
+                "id": "4", "app": "shop", "node": "pi", "reusable": false, "for_rollback": true, "bytes": null,
+                "reason": {"text": "Before an update"},
+            },
         ]))
         .unwrap()
     }
 
     #[test]
-    fn the_list_describes_copies_from_this_version_and_from_0_8() {
+    fn the_list_describes_copies_with_and_without_details() {
         let text = tabulate(&examples()).render(None, false);
         let rows = text
             .lines()
