@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Only on request: updates an earlier release's image, with an app, a class and an image function, to the release in RELEASE.
+# Only on request: updates the previous release's image, with an app, a class and an image function, to the release in RELEASE.
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
 # as_pupil METHOD PATH [JSON]: sends a request with the pupil's cookies and session key, as the portal does.
@@ -69,7 +69,7 @@ part_upgrade() {
   comes_up one
   until_it "$patience" "the end of the boot" settled one
   first_visit one
-  updates_match ".nodes[0].version != \"$version\"" || fail "the image already has version $version; use an earlier release's image"
+  updates_match ".nodes[0].version != \"$version\"" || fail "the image already has version $version; use the previous release's image"
   namespace=$(create_class) || fail "the class was not created"
   create_app
   create_image_function

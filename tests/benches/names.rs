@@ -2,7 +2,7 @@
 //! bramble sends.
 //!
 //! Run it as root with `make bench PART=names`. The arguments `recovery` and `idle` select one section. Set
-//! `BRAMBLE_RELEASED` to an earlier release's binary to measure its idle traffic at the same time.
+//! `BRAMBLE_RELEASED` to another binary to measure its idle traffic at the same time.
 
 use std::{env, ffi::OsString, thread, time::Duration};
 

@@ -19,7 +19,7 @@ pub enum Firmware {
 }
 
 impl Nodes {
-    /// Gives a node an SD card with two system slots and system version 0.7.0. Call this before the node first starts.
+    /// Gives a node an SD card with two system slots and an outdated system. Call this before the node first starts.
     pub fn give_slots(&mut self, node: usize, firmware: Firmware) {
         self.set_available_memory(node, 900);
         flash_card(&self.machine(node), "0.7.0");

@@ -1,6 +1,6 @@
 //! Tests how functions share the memory of 1 GB Pis, on real containers.
 //!
-//! `BRAMBLE_HOST_PROGRAM` selects another `bramble` program, such as an earlier release.
+//! `BRAMBLE_HOST_PROGRAM` selects another `bramble` program.
 
 mod lab;
 mod long;

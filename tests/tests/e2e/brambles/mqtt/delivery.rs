@@ -231,8 +231,7 @@ impl Fixture {
         self.expect(&[("garden", &["dry"]), ("door", &[])]);
     }
 
-    /// Switches to a broker that holds a session left by Bramble 0.6. The session contains a stale subscription that
-    /// the bramble has no record of.
+    /// Switches to a broker that holds a session with a stale subscription, of which the bramble has no record.
     fn check_inherited_session(&mut self) {
         let log = self.broker.log();
         let mut words = log.split_whitespace();
