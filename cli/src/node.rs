@@ -59,10 +59,6 @@ pub(crate) struct NodeArgs {
     #[arg(long)]
     no_multicast: bool,
 
-    /// No longer needed, because the name is published on every network
-    #[arg(long = "own-network", value_name = "INTERFACE", hide = true)]
-    _own_network: Option<String>,
-
     /// All nodes start at the same time on one machine, so founding need not wait for others
     #[arg(long, hide = true)]
     brisk: bool,
