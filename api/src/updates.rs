@@ -117,8 +117,8 @@ impl Architecture {
     }
 }
 
-/// Identifies an update file. It is written as in the file's name: `0.8.0` for a program update, and
-/// `0.8.0-arm64-system` for a system update. Releases that cannot install a system update cannot parse its id either.
+/// Identifies an update file. It is written as in the file's name: `1.2.0` for a program update, and
+/// `1.2.0-arm64-system` for a system update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UpdateId {
     /// The version.
@@ -128,7 +128,7 @@ pub struct UpdateId {
 }
 
 impl UpdateId {
-    /// Returns the file's usual name, such as `bramble-0.8.0.update`.
+    /// Returns the file's usual name, such as `bramble-1.2.0.update`.
     pub fn file_name(self) -> String {
         format!("bramble-{self}.update")
     }

@@ -1,10 +1,10 @@
 //! Stores the versions that updates installed on this node, and selects the one to start.
 //!
 //! ```text
-//! DIR/program/bramble-0.6.0.update     the newest update, unmodified, which other nodes can fetch
+//! DIR/program/bramble-1.2.0.update     the newest update, unmodified, which other nodes can fetch
 //! DIR/program/bramble-…-system.update  the newest system update, likewise
-//! DIR/program/0.6.0/bramble, builtin/  its programs for this machine, with manifest and signature
-//! DIR/program/0.6.0/trial              its trial record
+//! DIR/program/1.2.0/bramble, builtin/  its programs for this machine, with manifest and signature
+//! DIR/program/1.2.0/trial              its trial record
 //! ```
 //!
 //! A new version is on trial until it is known to work. Each start is counted beforehand, so a version that crashes or
@@ -66,7 +66,7 @@ struct Trial {
     #[serde(default)]
     is_good: bool,
     /// Why the version was rolled back. The text must complete a sentence that starts with, for example, "version
-    /// 0.6.0".
+    /// 1.2.0".
     #[serde(flatten, with = "i18n::problem")]
     problem: Option<Message>,
 }
@@ -185,7 +185,7 @@ impl VersionStore {
     }
 
     /// Marks a version as failed, so that it is not started again. `problem` must complete a sentence that starts with,
-    /// for example, "version 0.6.0".
+    /// for example, "version 1.2.0".
     ///
     /// # Errors
     /// Fails if the decision cannot be saved.

@@ -191,7 +191,7 @@ async fn from_stick(
     let found = updates::on_stick(&bramble.state(), &bramble.memory().reports);
     let (id, node) = found.ok_or_else(|| {
         ApiError::conflict(
-            message!("updates.none-on-stick", "no newer update was found on a USB stick; plug in a stick with a file such as bramble-0.6.0.update, \
+            message!("updates.none-on-stick", "no newer update was found on a USB stick; plug in a stick with a file such as bramble-1.2.0.update, \
              and wait a few seconds"),
         )
     })?;

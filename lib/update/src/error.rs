@@ -55,7 +55,7 @@ impl ToMessage for UpdateError {
             ),
             Self::NotAnUpdate => message!(
                 "updates.not-an-update",
-                "this is not a Bramble update; choose a file such as bramble-0.6.0.update"
+                "this is not a Bramble update; choose a file such as bramble-1.2.0.update"
             ),
             Self::Unsigned => message!(
                 "updates.unsigned",
