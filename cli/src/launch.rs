@@ -92,3 +92,27 @@ fn exec(program: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) ->
     let mut command = Command::new(program);
     configure(command.args(env::args_os().skip(1))).exec()
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, Command};
+
+    use super::*;
+    use crate::node::NodeArgs;
+
+    /// Cards keep their original program and systemd units, so these texts must never change.
+    #[test]
+    fn original_program_of_any_card_can_start_this_one() {
+        for arguments in [
+            "node --settings /etc/bramble/bramble.toml",
+            "node --state /var/lib/bramble --settings /run/bramble/bramble.toml --http [::]:8080 --http [::]:80 --sign /run/bramble/sign",
+        ] {
+            let command = NodeArgs::augment_args(Command::new("node"));
+            command.try_get_matches_from(arguments.split(' ')).unwrap();
+        }
+        assert_eq!((LAUNCHED_VAR, KEY_FILE), ("BRAMBLE_LAUNCHED", "update.pub"));
+        let text = r#"{"version":"2.0.0","before":"1.0.0","first":"/usr/bin/bramble"}"#;
+        let launched: Launched = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_string(&launched).unwrap(), text);
+    }
+}

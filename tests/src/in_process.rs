@@ -85,6 +85,8 @@ struct Node {
     frozen: bool,
     /// Whether the node runs as part of a demo.
     is_demo: bool,
+    /// The version that the program on the card claims to have.
+    flashed_version: Version,
     /// A program version that crashes at start-up on this node.
     broken_version: Option<Version>,
     /// The simulated boot firmware, if the card has two system slots (A and B).
@@ -193,6 +195,7 @@ impl Nodes {
                     running: None,
                     frozen: false,
                     is_demo: false,
+                    flashed_version: Version::current(),
                     broken_version: None,
                     firmware: None,
                     logger: log.logger(),

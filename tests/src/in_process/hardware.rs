@@ -66,6 +66,11 @@ impl Nodes {
         self.nodes[node].frozen = frozen;
     }
 
+    /// Makes the program on a node's card claim `version` from its next start.
+    pub fn set_version(&mut self, node: usize, version: &str) {
+        self.nodes[node].flashed_version = Version::parse_or_zero(version);
+    }
+
     /// Makes a program version crash at start-up on a node.
     pub fn break_version(&mut self, node: usize, version: &str) {
         self.nodes[node].broken_version = Some(Version::parse_or_zero(version));

@@ -138,9 +138,12 @@ impl Node {
 
     /// Selects the program for the next start from the versions on the card.
     fn program(&self) -> Program {
-        let first = first_program(&self.folder);
+        let first = Program {
+            version: self.flashed_version,
+            ..first_program(&self.folder)
+        };
         let stored = VersionStore::new(&self.folder, first.key.clone()).on_machine(&self.machine());
-        while let Some(chosen) = stored.choose(Version::current()) {
+        while let Some(chosen) = stored.choose(first.version) {
             // Skip the broken version. On a real Pi it would crash, and a version would then be selected again.
             if self.broken_version != Some(chosen.version) {
                 return Program {

@@ -1,51 +1,47 @@
-//! Tests that run a released version and the current version in the same bramble, as happens during an update. The
+//! Tests that run the previous release and the current version in the same bramble, as happens during an update. The
 //! nodes are real processes.
 //!
-//! `BRAMBLE_RELEASED` names the binary of one release. `scripts/test-all versions` builds the releases and runs these
-//! tests for each.
+//! `BRAMBLE_RELEASED` names the previous release's binary, and `BRAMBLE_TOO_OLD` that of an older one.
+//! `scripts/test-all versions` builds both.
 
 mod apps;
 mod features;
 mod names;
 mod protection;
+mod too_old;
 
-use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
+use std::{collections::BTreeSet, fs, path::PathBuf};
 
-use cluster::state::versions::Release;
 use serde_json::{Value, json};
 use tests::{
     demo::{program, wait_for},
     table::{KEY, Pi, Table},
 };
 
-/// Returns the released binary.
+/// Returns the binary of the previous release.
 fn released() -> PathBuf {
-    let program = std::env::var_os("BRAMBLE_RELEASED");
+    binary("BRAMBLE_RELEASED")
+}
+
+/// Returns the binary of a release that is too old to share a bramble with this one.
+fn too_old() -> PathBuf {
+    binary("BRAMBLE_TOO_OLD")
+}
+
+fn binary(variable: &str) -> PathBuf {
+    let program = std::env::var_os(variable);
     program
-        .expect("`scripts/test-all versions` sets BRAMBLE_RELEASED")
+        .unwrap_or_else(|| panic!("`scripts/test-all versions` sets {variable}"))
         .into()
-}
-
-fn release() -> Release {
-    let version = Command::new(released()).arg("--version").output().unwrap();
-    assert!(version.status.success(), "{version:?}");
-    Release::of(String::from_utf8_lossy(&version.stdout).trim_start_matches("bramble "))
-}
-
-/// Returns whether the released binary is the first release (commit 4e2c220), which cannot deploy source code and has
-/// no key-value store or queue.
-fn is_first_release() -> bool {
-    release() == Release::V0_1
 }
 
 /// Waits until every Pi runs a voting controller and reports the same leader. Returns the leader's index.
 fn leader(table: &Table) -> usize {
     let leader_of = |pi: &Pi| {
         let nodes = pi.nodes();
-        // The first release (4e2c220) does not report which controllers vote.
         let voters = nodes
             .iter()
-            .filter(|node| node["controller"] == true && node["votes"] != false && node["phase"] == "up");
+            .filter(|node| node["votes"] == true && node["phase"] == "up");
         let leader = nodes.iter().find(|node| node["leader"] == true)?;
         let address = leader["address"].as_str()?.parse().ok()?;
         let index = table.pis.iter().position(|pi| pi.node_port == address)?;
@@ -110,16 +106,6 @@ fn mixed_bramble(founder: PathBuf, other: PathBuf) -> Table {
     table.pis[0].first_visit();
     table.pis[1..].iter_mut().for_each(Pi::power_on);
     assert_eq!(leader(&table), 0);
-    if table.pis[0].program != program() && is_first_release() {
-        wait_for("all controllers to vote", || {
-            let log = table.pis[0].log();
-            let steps = log.lines().filter(|line| line.contains("SetVoters"));
-            let mut voters = steps.map(|step| step.matches("NodeId").count());
-            voters.any(|voters| voters == table.pis.len()).then_some(())
-        });
-    } else {
-        table.wait_for_votes();
-    }
     table
 }
 
@@ -137,12 +123,10 @@ fn stop_founder(table: &mut Table) {
 /// after all Pis have been updated.
 fn run_side_by_side(founder: PathBuf, other: PathBuf) {
     let mut table = mixed_bramble(founder, other);
-    let mut features = (!is_first_release()).then(|| features::Features::deploy(&table));
+    let mut features = features::Features::deploy(&table);
     let mut round = |table: &Table, name: &str| {
         deploy_through_each_pi(table, name);
-        if let Some(features) = &mut features {
-            features.exercise(table, name);
-        }
+        features.exercise(table, name);
     };
     round(&table, "first");
 
@@ -175,19 +159,19 @@ fn run_side_by_side(founder: PathBuf, other: PathBuf) {
 }
 
 #[test]
-fn current_version_takes_over_from_a_leader_on_an_old_release() {
+fn current_version_takes_over_from_a_leader_on_the_previous_release() {
     run_side_by_side(released(), program());
 }
 
 #[test]
-fn old_release_takes_over_from_a_leader_on_the_current_version() {
+fn previous_release_takes_over_from_a_leader_on_the_current_version() {
     run_side_by_side(program(), released());
 }
 
 /// Returns the time, actor and function of each event, newest first. The text is omitted because its wording differs
-/// between versions. The first release does not report the function.
+/// between versions.
 fn events(pi: &Pi) -> Vec<Vec<Value>> {
-    let fields = &["time", "actor", "function"][..if is_first_release() { 2 } else { 3 }];
+    let fields = ["time", "actor", "function"];
     let events = get(pi, "/api/v1/activity?limit=400");
     let events = events.as_array().unwrap().iter();
     events
@@ -203,23 +187,18 @@ fn get(pi: &Pi, path: &str) -> Value {
     })
 }
 
-/// Returns the contents of a controller's snapshot, if it has one.
-fn snapshot(pi: &Pi) -> Option<String> {
-    let mut files = fs::read_dir(pi.folder.join("state/raft")).ok()?.flatten();
-    let file = files.find(|file| file.file_name().to_string_lossy().starts_with("snapshot-"))?;
-    Some(String::from_utf8_lossy(&fs::read(file.path()).ok()?).into_owned())
+fn has_snapshot(pi: &Pi) -> bool {
+    let mut files = fs::read_dir(pi.folder.join("state/raft"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    files.any(|file| file.file_name().to_string_lossy().starts_with("snapshot-"))
 }
 
-/// The current version adds `_i18n` fields to its commands and its state. A controller on an older release has to
-/// ignore these fields, both in the log and in a snapshot.
 #[test]
-fn old_release_ignores_translation_fields_in_replicated_state() {
+fn previous_release_reads_the_log_and_the_snapshot_of_the_current_version() {
     let mut table = mixed_bramble(program(), released());
-    if !is_first_release() {
-        // Create a dead letter, because the command that records it contains the message id of the failure reason.
-        features::Features::deploy(&table).exercise(&table, "ids");
-        assert!(table.pis[0].has_logged("_i18n"), "no command has a message id");
-    }
+    features::Features::deploy(&table).exercise(&table, "before");
 
     // A controller writes a snapshot after 2,000 commands, and then deletes most of its log.
     let admin = table.pis[0].admin();
@@ -229,24 +208,16 @@ fn old_release_ignores_translation_fields_in_replicated_state() {
         let changed = admin.send("PUT", "/system/secrets", secret(&number.to_string()).to_string());
         assert_eq!(changed.status, 202, "{}", changed.text());
     }
-    wait_for("a snapshot with message ids", || {
-        snapshot(&table.pis[0]).filter(|snapshot| snapshot.contains("_i18n"))
-    });
+    wait_for("a snapshot", || has_snapshot(&table.pis[0]));
 
-    // Damage a controller's log to make it fetch the leader's snapshot. Skip this for the first release, which cannot
-    // recover from a lost log.
-    if !is_first_release() {
-        let pi = &mut table.pis[2];
-        pi.unplug();
-        pi.damage_log();
-        pi.power_on();
-        wait_for("the leader's snapshot to replace the damaged log", || {
-            pi.folder
-                .join("state/raft-damaged")
-                .exists()
-                .then(|| snapshot(pi))?
-        });
-    }
+    // Damage a controller's log to make it fetch the leader's snapshot.
+    let pi = &mut table.pis[2];
+    pi.unplug();
+    pi.damage_log();
+    pi.power_on();
+    wait_for("the leader's snapshot to replace the damaged log", || {
+        pi.folder.join("state/raft-damaged").exists() && has_snapshot(pi)
+    });
     let marker = json!({"service": "after-the-snapshot", "image": "bramble/env:latest"});
     assert_eq!(admin.post_json("/system/functions", &marker).status, 202);
     wait_until_served(&table.pis[2], "after-the-snapshot");
@@ -257,7 +228,7 @@ fn old_release_ignores_translation_fields_in_replicated_state() {
         (is_repaired && table.pis.iter().all(|pi| pi.has_logged("after-the-snapshot"))).then_some(())
     });
 
-    // Once the first Pi is stopped, a majority needs both controllers that run the older release.
+    // Once the first Pi is stopped, a majority needs both controllers that run the previous release.
     let before = events(&table.pis[0]);
     stop_founder(&mut table);
     let after = events(&table.pis[1]);

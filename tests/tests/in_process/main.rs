@@ -54,6 +54,7 @@ mod sleeping;
 mod standstill;
 mod system_updates;
 mod tasks;
+mod too_old;
 mod triggers;
 mod updates;
 mod usage;

@@ -235,3 +235,24 @@ fn older_program_is_kept_while_a_system_update_can_be_rolled_back() {
 
     assert_eq!(next_start(&store), good("0.6.0"));
 }
+
+/// Cards keep their original program, which counts the starts and reads the verdict. This format must never change.
+#[test]
+fn original_program_of_any_card_shares_the_trial_record() {
+    let (state, store) = node();
+    install(&store, "2.0.0", 7);
+    let path = state.path().join("program/2.0.0/trial");
+    fs::write(&path, r#"{"v":1,"body":{"update":7,"starts":1,"is_good":false}}"#).unwrap();
+    let read = || serde_json::from_slice::<serde_json::Value>(&fs::read(&path).unwrap()).unwrap();
+
+    store.mark_good(version("2.0.0")).unwrap();
+    let passed = read();
+    store.abandon(version("2.0.0"), "was too slow".into()).unwrap();
+
+    assert_eq!(passed["v"], 1);
+    assert_eq!(
+        passed["body"],
+        serde_json::json!({"update": 7, "starts": 1, "is_good": true})
+    );
+    assert_eq!(read()["body"]["problem"], "was too slow");
+}

@@ -1,12 +1,11 @@
-//! Tests that an app deployed by an older release survives while the Pis are updated one at a time.
+//! Tests that an app deployed by an earlier release survives while the Pis are updated one at a time.
 
-use std::{fs, net::TcpStream, path::PathBuf};
+use std::{fs, net::TcpStream, path::PathBuf, thread, time::Duration};
 
-use api::apps::losses;
 use serde_json::{Value, json};
 use tests::{apps::Bramble, demo::program, hosts::Lan};
 
-use super::{Release, release, released};
+use super::{released, too_old};
 
 const FILE: &str = "/api/v1/apps/diary/file?path=/data/entries";
 
@@ -66,26 +65,8 @@ fn use_copy(bramble: &Bramble, copy: &Value) -> String {
     bramble.send("GET", FILE, &Value::Null).text()
 }
 
-fn stop_controller(bramble: &Bramble, host: usize) {
-    let name = bramble.name(host);
-    bramble.change(
-        "PUT",
-        &format!("/api/v1/nodes/{name}/controller"),
-        &json!({"wish": "excluded"}),
-    );
-    bramble.wait("the Pi to stop its controller", || {
-        let nodes = bramble.send("GET", "/api/v1/nodes", &Value::Null).json();
-        nodes
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|node| node["name"] == name && node["controller"] == false)
-    });
-}
-
-/// Updates the app twice on the second Pi, whose release kept only one copy, and returns to the older of the two.
-/// That Pi is a controller only during the first update, because copies cannot be chosen while it is one.
-fn older_pi_keeps_earlier_copies(bramble: &mut Bramble) {
+/// Updates the app twice on the second Pi, which runs the previous release, and returns to the older of the two copies.
+fn released_pi_keeps_earlier_copies(bramble: &mut Bramble) {
     let entries = bramble.send("GET", FILE, &Value::Null).text();
     // Both Pis have the image, but only the one that received the upload knows its name.
     let (host, running) = bramble.containers("diary").pop().unwrap();
@@ -100,7 +81,6 @@ fn older_pi_keeps_earlier_copies(bramble: &mut Bramble) {
         bramble.wait("the update's trial to end", || {
             bramble.app("diary")["updates"]["on_trial"] != true
         });
-        stop_controller(bramble, 1);
     }
     bramble.lan.hosts[1].shut_down();
     bramble.lan.hosts[1].power_on();
@@ -117,10 +97,6 @@ fn older_pi_keeps_earlier_copies(bramble: &mut Bramble) {
 
 #[test]
 fn an_app_keeps_its_data_while_the_pis_are_updated() {
-    if release() < Release::V0_7 {
-        println!("omitted: this release has no apps");
-        return;
-    }
     let Some(mut bramble) = start(&[released(), released()]) else {
         return;
     };
@@ -132,20 +108,14 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
     write(&bramble, "new-leader");
     assert_eq!(bramble.containers("diary"), containers);
     let response = bramble.lan.hosts[0].client().get(FILE).text();
-    if release() < Release::V0_8 {
-        assert!(response.contains("need version 0.8"), "{response}");
-    } else {
-        assert_eq!(response, "released\nnew-leader\n");
-    }
+    assert_eq!(response, "released\nnew-leader\n");
     deploy(&bramble, "second");
     write(&bramble, "edited");
     for (host, entry) in [(0, "moved"), (1, "moved-back")] {
         bramble.move_to("diary", host);
         write(&bramble, entry);
     }
-    if release() >= Release::V0_8 {
-        older_pi_keeps_earlier_copies(&mut bramble);
-    }
+    released_pi_keeps_earlier_copies(&mut bramble);
 
     update(&mut bramble, 1);
     deploy(&bramble, "third");
@@ -154,18 +124,12 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
         bramble.send("GET", FILE, &Value::Null).text(),
         "released\nnew-leader\nedited\nmoved\nmoved-back\nupdated\n"
     );
-    if release() >= Release::V0_8 {
-        let replaced = use_copy(&bramble, &earlier_copies(&bramble)[0]);
-        assert!(replaced.ends_with("moved-back\ndiary:1\ndiary:2\n"), "{replaced}");
-    }
+    let replaced = use_copy(&bramble, &earlier_copies(&bramble)[0]);
+    assert!(replaced.ends_with("moved-back\ndiary:1\ndiary:2\n"), "{replaced}");
 }
 
 #[test]
 fn app_loses_the_access_that_its_file_rules_out_and_keeps_its_data() {
-    if release() != Release::V0_10 {
-        println!("omitted: the test expects the access that 0.10 gave");
-        return;
-    }
     let Some(mut bramble) = start(&[released()]) else {
         return;
     };
@@ -218,55 +182,27 @@ fn start(programs: &[PathBuf]) -> Option<Bramble> {
 }
 
 #[test]
-fn older_release_takes_an_incomplete_copy_neither_from_a_move_nor_from_a_backup() {
-    if !(Release::V0_7..Release::V0_10).contains(&release()) {
-        println!("omitted: this release has no apps, or accepts incomplete copies");
-        return;
-    }
-    let Some(bramble) = start(&[released(), program()]) else {
+fn app_on_a_pi_that_is_too_old_keeps_its_data() {
+    let Some(mut bramble) = start(&[too_old(), too_old()]) else {
         return;
     };
     deploy(&bramble, "first");
+    write(&bramble, "kept");
     let copies = bramble.copies("diary");
-    fs::write(copies[0].1.join(losses::LIST), r#"{"files": ["data/entries"]}"#).unwrap();
-    bramble.wait_for_status("diary", "failing");
-    bramble.begin_move("diary", 0);
-    bramble.wait("the move to fail", || {
-        bramble.app("diary")["transfer_error"].is_object()
+    bramble.lan.hosts[1].shut_down();
+    update(&mut bramble, 0);
+
+    bramble.lan.hosts[1].power_on();
+    bramble.wait("the message", || {
+        let screen = fs::read_to_string(bramble.lan.hosts[1].folder().join("sign"));
+        screen.is_ok_and(|screen| screen.contains("too old"))
     });
-    bramble.wait("only the source to remain", || bramble.copies("diary") == copies);
-    drop(bramble);
+    // Leave time for several rounds of orders.
+    thread::sleep(Duration::from_secs(20));
+    assert_eq!(bramble.copies("diary"), copies);
+    assert_ne!(bramble.app("diary")["status"], "running");
 
-    let bramble = start(&[program()]).unwrap();
-    let compose =
-        "services: {diary: {image: 'debian-tools:test', command: [sleep, 1d], volumes: ['./data:/data']}}";
-    bramble.change("PUT", "/api/v1/apps/diary", &json!({"compose": compose}));
-    bramble.wait_for_status("diary", "running");
-    fs::write(bramble.copies("diary")[0].1.join(losses::LIST), "").unwrap();
-    let passphrase = "otter-paper-violet-engine";
-    let client = bramble.lan.hosts[0]
-        .client()
-        .with_timeout(wait::LIMIT)
-        .with("x-bramble-result", "true");
-    let backup = client.post_json("/api/v1/backup", &json!({"passphrase": passphrase}));
-    assert_eq!(backup.status, 200);
-    drop(bramble);
-
-    let older = start(&[released()]).unwrap();
-    let client = older.lan.hosts[0]
-        .client()
-        .with_timeout(wait::LIMIT)
-        .with("x-bramble-passphrase", passphrase);
-    let restored = client.post("/api/v1/restore?confirmed=true", backup.body);
-    if release() >= Release::V0_8 {
-        assert_eq!(
-            restored.json()["skipped_apps"],
-            json!(["diary"]),
-            "{}",
-            restored.text()
-        );
-    } else {
-        assert!(restored.text().contains("not restored"), "{}", restored.text());
-    }
-    assert_eq!(older.containers("diary"), []);
+    update(&mut bramble, 1);
+    write(&bramble, "updated");
+    assert_eq!(bramble.send("GET", FILE, &Value::Null).text(), "kept\nupdated\n");
 }

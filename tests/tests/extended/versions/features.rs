@@ -1,5 +1,5 @@
-//! Exercises the features added in 0.6 through every Pi of a mixed-version bramble: source code, the key-value store,
-//! queued calls and the activity list.
+//! Exercises source code, the key-value store, queued calls and the activity list through every Pi of a mixed-version
+//! bramble.
 
 use serde_json::{Value, json};
 use tests::{

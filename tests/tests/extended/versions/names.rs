@@ -46,8 +46,6 @@ fn updated_pi_takes_over_the_mdns_name_while_the_leader_is_down() {
     lan.hosts[0].unplug();
     lan.wait("the updated Pi to respond", TIMEOUT, |lan| responders(lan) == [1]);
     lan.hosts[0].power_on();
-    // After a restart, the oldest releases can repeat a cached announcement, which goes unnoticed. Both Pis then
-    // respond, and either can serve the portal.
     lan.wait("the leader to respond again", TIMEOUT, |lan| {
         responders(lan).contains(&0)
     });

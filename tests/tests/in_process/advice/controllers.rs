@@ -11,7 +11,7 @@ use tests::{
 };
 
 use super::{change_card, start, start_some};
-use crate::{find_node, name};
+use crate::{find_node, name, too_old};
 
 /// Returns a follower among three Pis, other than the one that gets the requests.
 fn follower(nodes: &mut Nodes) -> usize {
@@ -79,6 +79,15 @@ pub(super) fn damaged_follower(row: Row) -> Cleared {
     owner.pis.damage_log(node);
     owner.pis.power_on(node);
     owner.sees_problem();
+    owner.sees_it_clear()
+}
+
+pub(super) fn too_old_follower(row: Row) -> Cleared {
+    let mut owner = start(row, 3);
+    let node = follower(&mut owner.pis);
+    too_old::return_too_old(&mut owner.pis, node);
+    owner.sees_problem();
+    too_old::upload_current_version(&mut owner.pis);
     owner.sees_it_clear()
 }
 

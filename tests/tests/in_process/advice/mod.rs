@@ -38,6 +38,7 @@ tests::advice_table! {
     controllers::damaged_follower,    ControllerDamaged,    0, "If this happens again";
     controllers::lagging_follower,    ControllerBehind,     1, "Check its network connection and SD card";
     controllers::unwritable_log,      ControllerStopped,    1, "if the card has failed, replace it";
+    controllers::too_old_follower,    NodeTooOld,           1, "under Settings > Updates";
     upkeep::failing_schedule,         ScheduleFailing,      1, "The next successful run clears this problem";
     upkeep::broken_update,            FunctionUpdateFailed, 1, "deploy a corrected version or the previous one";
     upkeep::misplaced_access_rule,    AccessRuleIgnored,    1, "Correct or remove the key";
