@@ -28,6 +28,7 @@ pub mod leader;
 pub mod lessons;
 pub mod memory;
 pub mod message;
+pub mod migrate;
 pub mod names;
 pub mod nodes;
 pub mod packages;

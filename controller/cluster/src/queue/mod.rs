@@ -24,7 +24,9 @@ pub mod triggers;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, Message, Revision, Timestamp, i18n, message::Argument};
+use api::{
+    FunctionName, Message, Revision, Timestamp, i18n, message::Argument, migrate::without_credentials,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::state::State;
@@ -148,31 +150,6 @@ impl CallBatch {
             .into_iter()
             .map(move |(namespace, calls)| (namespace, calls, bytes * calls / all))
     }
-}
-
-/// Shortens the callback URL in a failure reason or event text to its origin. Versions before 0.7 stored the whole URL,
-/// whose user name, path and query may hold credentials.
-///
-/// If the text changes, the message id is dropped, because the message's arguments contain the URL too.
-pub(crate) fn without_credentials(message: Message) -> Message {
-    // This matches text that earlier releases stored, so it must not be reworded.
-    const BEFORE_URL: &str = "its result could not be sent to ";
-    let redacted = || {
-        let (before, rest) = message.split_once(BEFORE_URL)?;
-        let (url, cause) = rest.split_once(": ")?;
-        let (scheme, rest) = url.split_once("://")?;
-        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let host = authority.rsplit('@').next()?;
-        let cause = if path.len() > 1 {
-            cause.replace(path, "that path")
-        } else {
-            cause.to_owned()
-        };
-        Some(format!("{before}{BEFORE_URL}{scheme}://{host}: {cause}"))
-    };
-    redacted()
-        .filter(|text| message != *text)
-        .map_or(message, Message::from)
 }
 
 impl State {

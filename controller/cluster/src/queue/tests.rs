@@ -332,31 +332,6 @@ fn one_namespace_cannot_use_up_the_concurrent_call_limit() {
 }
 
 #[test]
-fn callback_url_stored_by_an_older_release_is_redacted() {
-    for (stored, shown) in [
-        (
-            "http://user:pw@10.0.0.2:81/hook?token=t: it answered 500",
-            "http://10.0.0.2:81: it answered 500",
-        ),
-        (
-            "http://gateway:8080/t0ken: the gateway takes no results at /t0ken",
-            "http://gateway:8080: the gateway takes no results at that path",
-        ),
-        ("https://example.org: no answer", "https://example.org: no answer"),
-    ] {
-        let reason = |rest| format!("its result could not be sent to {rest}");
-        let message = api::message!("example.reason", "{text}", text = reason(stored));
-        let redacted = without_credentials(message);
-        assert_eq!(redacted, reason(shown));
-        assert_eq!(
-            redacted.id().is_some(),
-            stored == shown,
-            "the id contains the URL too"
-        );
-    }
-}
-
-#[test]
 fn dead_letters_are_evicted_from_the_function_that_has_the_most() {
     for noisy in ["misspelt.ada", "noisy.ada"] {
         let calls = [vec!["env.ada"], vec![noisy; 40]].concat();

@@ -552,7 +552,7 @@ fn event(state: &State, event: &Event) -> v1::Event {
         actor: event.actor.to_string(),
         function: event.function.as_ref().map(ToString::to_string),
         node: node.map(|node| node.facts.name.clone()),
-        text: crate::queue::without_credentials(event.text.clone()),
+        text: api::migrate::without_credentials(event.text.clone()),
     }
 }
 
