@@ -1,4 +1,4 @@
-//! Takes away the access that an earlier release gave an app although its Compose file rules it out.
+//! Takes away the access that an app was stored with although its Compose file rules it out.
 //!
 //! A rollback or an earlier copy can bring such an app back at any time, so the leader checks each version of each app
 //! before it sends orders for it.

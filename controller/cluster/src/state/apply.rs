@@ -38,7 +38,7 @@ impl State {
             at: command.at,
             actor: &command.actor,
             revision,
-            limits: Limits::Legacy,
+            limits: Limits::Plain,
             keeps_files: false,
         };
         match change.apply_checked(command.action) {
@@ -75,20 +75,20 @@ pub(crate) struct Change<'a> {
 /// The size limits for source code and key-value data that apply to a command.
 #[derive(Clone, Copy)]
 pub(crate) enum Limits {
-    /// The bramble-wide limits of version 0.6. They must not change, because the results of commands written by 0.6
-    /// depend on them.
-    Legacy,
+    /// The limits for a command without a wrapper. They must not change, because the results of stored commands depend
+    /// on them.
+    Plain,
     /// The limits for a command wrapped in [`crate::LeaderAction::Admitted`].
     Admitted { source_bytes: Option<u64> },
 }
 
 impl Limits {
-    /// Returns the bramble-wide limit, given the `legacy` limit of version 0.6. The newer limit is larger than all
-    /// namespaces' shares plus any data stored by an older release.
-    pub(crate) const fn total(self, legacy: usize) -> usize {
+    /// Returns the bramble-wide limit, given the `plain` one. The limit for an admitted command is larger than all
+    /// namespaces' shares plus whatever plain commands have stored.
+    pub(crate) const fn total(self, plain: usize) -> usize {
         match self {
-            Self::Legacy => legacy,
-            Self::Admitted { .. } => 4 * legacy,
+            Self::Plain => plain,
+            Self::Admitted { .. } => 4 * plain,
         }
     }
 }

@@ -111,7 +111,7 @@ impl Fingerprint {
         Some(Self::of(source, &format!("{checks}{model}{data}")))
     }
 
-    /// Whether the subject of a score has changed. The scores of release 0.8 do not cover the task's data.
+    /// Whether the subject of a score has changed. A score need not cover the task's data.
     pub(crate) fn is_outdated(self, state: &State, name: &FunctionName) -> bool {
         Self::of_code_and_checks(state, name).is_some_and(|now| now != self)
             && Self::with_data(state, name, "") != Some(self)
@@ -119,7 +119,7 @@ impl Fingerprint {
     }
 
     /// Whether the subject is the current one without the task's newest pictures. A picture is uploaded before the
-    /// instructions show it, and the scores of release 0.9 also cover the illustrations that existed at the time.
+    /// instructions show it, and a score may also cover the illustrations that existed at the time.
     fn differs_only_in_pictures(self, state: &State, name: &FunctionName) -> bool {
         let Some(task) = state.task_of(name) else {
             return false;

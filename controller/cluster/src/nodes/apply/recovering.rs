@@ -37,7 +37,7 @@ impl State {
         let revision = self.revision.0 + SKIPPED_REVISIONS;
         let actor = Actor::User(recovery.by.clone());
         let mut change = Change {
-            limits: crate::state::apply::Limits::Legacy,
+            limits: crate::state::apply::Limits::Plain,
             keeps_files: false,
             state: self,
             at: recovery.at,
