@@ -42,15 +42,6 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Starts labelling earlier copies. Call this before a change that sets a copy aside.
-    pub(super) async fn label_copies(&self, user: &str) -> Result<(), ApiError> {
-        let has_labels = self.bramble.state().apps().labels_copies();
-        if !has_labels {
-            self.bramble.change(user, AppAction::LabelCopies).await?;
-        }
-        Ok(())
-    }
-
     /// Prepares for a new app to run on the `chosen` copy, or on the one that is kept for its name. If an ordinary
     /// deployment would not do, recreates the app from that copy, and returns its version and whether to update it.
     pub(super) async fn reuse_copy(
@@ -98,7 +89,6 @@ impl Apps {
             let (state, memory) = (self.bramble.state(), self.bramble.memory());
             copies::use_copy(memory.nodes(&state), copy).map_err(ApiError::conflict)?
         };
-        self.label_copies(user).await?;
         self.bramble.change(user, action).await.map(drop)
     }
 }

@@ -307,7 +307,6 @@ impl Apps {
         };
         // The lost app stays until its replacement has a node. Removing it keeps all its copies.
         if replaces_lost_app {
-            self.label_copies(user).await?;
             let remove = AppAction::change(name, AppChange::Remove { volumes: false });
             bramble.change(user, remove).await?;
         }
@@ -354,17 +353,13 @@ impl Apps {
                 "The app's data may have last run with other images or settings, so this deployment is an update that you can roll back."
             ));
         }
-        match self
-            .as_update(
-                user,
-                &action,
-                &deployment.definition.model,
-                &choices,
-                is_update,
-                &mut notes,
-            )
-            .await?
-        {
+        match self.as_update(
+            &action,
+            &deployment.definition.model,
+            &choices,
+            is_update,
+            &mut notes,
+        )? {
             Some(Decision::Ask(question)) => return Ok((Vec::new(), Some(question))),
             Some(Decision::Begin(begin, more)) => {
                 action = AppAction::change(name, AppChange::Update(begin));

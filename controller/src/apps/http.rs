@@ -103,12 +103,6 @@ impl Apps {
         name: &str,
         change: AppChange,
     ) -> StatusResult {
-        if matches!(
-            change,
-            AppChange::Remove { volumes: false } | AppChange::Recover { .. }
-        ) {
-            self.label_copies(&user).await?;
-        }
         self.bramble
             .change(&user, AppAction::change(name, change))
             .await?;

@@ -99,9 +99,8 @@ impl Apps {
 
     /// Converts a deployment to an app update if the deployment changes an image, if an update is already in
     /// progress, or if it `is_required`. Adds messages for the user to `notes`.
-    pub(super) async fn as_update(
+    pub(super) fn as_update(
         &self,
-        user: &str,
         deployment: &AppAction,
         model: &Model,
         choices: &v1::UpdateApp,
@@ -154,17 +153,10 @@ impl Apps {
             choices,
             deployment: Some(namespaces),
         };
-        self.decide(user, &name, app, request).await.map(Some)
+        self.decide(&name, app, request).map(Some)
     }
 
-    async fn decide(
-        &self,
-        user: &str,
-        name: &str,
-        app: &App,
-        request: Request<'_>,
-    ) -> Result<Decision, ApiError> {
-        self.label_copies(user).await?;
+    fn decide(&self, name: &str, app: &App, request: Request<'_>) -> Result<Decision, ApiError> {
         let (state, memory) = (self.bramble.state(), self.bramble.memory());
         begin::decide(
             memory.nodes(&state),
@@ -283,7 +275,7 @@ async fn update(
         choices: &choices,
         deployment: None,
     };
-    match apps.decide(&user, &name, &app, request).await? {
+    match apps.decide(&name, &app, request)? {
         Decision::Ask(question) => check.question = Some(question),
         Decision::Begin(begin, notes) => {
             apps.change_updates(&user, &name, begin).await?;
@@ -324,7 +316,6 @@ async fn roll_back(
     let update = apps.inspect(&name, |nodes, app| {
         plan::roll_back(nodes, &name, app).map_err(ApiError::conflict)
     })?;
-    apps.label_copies(&user).await?;
     apps.change_updates(&user, &name, update).await?;
     Ok(StatusCode::ACCEPTED)
 }

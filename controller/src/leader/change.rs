@@ -14,8 +14,8 @@ use cluster::{
     access::permissions,
     functions::{fallback::keep_fallback, images::limit_deployment},
     leader::replaced_files::keep_replaced,
+    migrate,
     state::release::outdated_controllers,
-    tasks::handouts,
     updates,
 };
 use http::StatusCode;
@@ -51,9 +51,6 @@ impl Bramble {
             let action = state.retaining_rules(action, || self.controllers_are_current());
             state.adjust_for_quota(action)
         };
-        if handouts::affects(&self.state(), &action) {
-            self.exempt_handouts().await;
-        }
         if let Action::Function(
             FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
         ) = &action
@@ -63,12 +60,21 @@ impl Bramble {
         self.propose_as(user, action).await
     }
 
-    /// Starts the exemption of handouts from quotas.
-    pub(crate) async fn exempt_handouts(&self) {
-        let action = handouts::exemption(&self.state());
-        if let Some(action) = action {
-            self.propose_and_log(action.into()).await;
+    /// Commits the [`migrate::switches`] that are due. The reconciler does so too, but a change may get there first.
+    pub(crate) async fn turn_on_switches(&self) -> Result<(), ApiError> {
+        let switches = migrate::switches(&self.state());
+        for action in switches {
+            self.propose(action).await.map_err(|error| self.explain(error))?;
         }
+        Ok(())
+    }
+
+    fn explain(&self, error: ProposeError) -> ApiError {
+        explain_failure(
+            error,
+            self.raft.is_card_stalled(),
+            &self.state().node_name(self.id),
+        )
     }
 
     /// Scales idle functions to zero if `spec` needs their quota. Waits briefly for those that are starting or running.
@@ -95,6 +101,7 @@ impl Bramble {
     }
 
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
+        self.turn_on_switches().await?;
         let with_fallback = keep_fallback(&self.state(), &action);
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
         let before = self.state();
@@ -127,14 +134,7 @@ impl Bramble {
             proposed
         });
         let proposed = proposed.await.unwrap_or(Err(ProposeError::Unconfirmed));
-        let explain = |error| {
-            explain_failure(
-                error,
-                self.raft.is_card_stalled(),
-                &self.state().node_name(self.id),
-            )
-        };
-        let result = proposed.map_err(explain)?.into_result();
+        let result = proposed.map_err(|error| self.explain(error))?.into_result();
         Ok(result.map_err(|refusal| refusal.with_message_id(&self.state(), copy)))
     }
 

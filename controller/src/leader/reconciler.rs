@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster::access::namespaces::enforce_default_egress;
+use cluster::migrate;
 use futures_util::{StreamExt, stream};
 use raft::Leadership;
 use tick::Pace;
@@ -56,7 +56,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         if term.is_some() && !bramble.standstill.is_active() {
             plans += 1;
             pass(bramble, &mut state, &mut pace).await;
-            store_default_namespace(bramble).await;
+            convert(bramble).await;
         }
     }
     if leading_term(&leadership).is_some() {
@@ -90,17 +90,17 @@ async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>
         .await;
 }
 
-/// Proposes [`enforce_default_egress`] if it is needed, at a moment when no user's change is in progress.
-async fn store_default_namespace(bramble: &Bramble) {
-    if enforce_default_egress(&bramble.state()).is_none() {
+/// Proposes the [`migrate::conversions`] that are due, at a moment when no user's change is in progress.
+async fn convert(bramble: &Bramble) {
+    if migrate::conversions(&bramble.state()).is_empty() {
         return;
     }
     // A change that cannot be committed must not hold up the next pass.
     let Ok(_exclusive) = tokio::time::timeout(TICK * 8, bramble.user_changes.write()).await else {
         return;
     };
-    let action = enforce_default_egress(&bramble.state());
-    if let Some(action) = action {
+    let actions = migrate::conversions(&bramble.state());
+    for action in actions {
         bramble.propose_and_log(action).await;
     }
 }

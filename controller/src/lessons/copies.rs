@@ -99,7 +99,6 @@ async fn copy(
     let mark = TaskAction::MarkHandouts {
         copies: handouts.collect(),
     };
-    bramble.exempt_handouts().await;
     bramble.change(&user, mark).await?;
     let (bramble, storage, user, original) = (&bramble, &storage, &user, &original);
     let deployments = copies.into_iter().map(|(pupil, plan)| async move {

@@ -1,8 +1,8 @@
-//! Applies the safe defaults to classes that an earlier release created, or whose clock has gone back.
+//! Ends the first day of a class whose clock has gone back.
 
 use std::time::Duration;
 
-use cluster::lessons::defaults::{end_first_day, make_private};
+use cluster::lessons::defaults::end_first_day;
 
 use crate::leader::{Bramble, LeaderTask};
 
@@ -14,13 +14,10 @@ impl LeaderTask for SafeDefaults<'_> {
 
     async fn pass(&mut self) -> Option<Duration> {
         let bramble = self.0;
-        let state = bramble.state();
-        let private = make_private(&state);
-        let action = private.or_else(|| {
-            end_first_day(&state, bramble.clock.wall()).filter(|_| bramble.controllers_are_current())
-        })?;
-        drop(state);
-        bramble.propose_and_log(action.into()).await;
+        let action = end_first_day(&bramble.state(), bramble.clock.wall())?;
+        if bramble.controllers_are_current() {
+            bramble.propose_and_log(action.into()).await;
+        }
         None
     }
 }

@@ -3,7 +3,7 @@
 //! - [`http`], [`pupils`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes; [`progress`]: their results
 //! - [`reviews`]: accepting an answer, and commenting on it
 //! - [`devices`]: approving and locking devices; [`names`]: reading and comparing pupils' names
-//! - [`defaults`]: making the classes of earlier releases private
+//! - [`defaults`]: ending a class's first day if the clock has gone back
 //! - [`codes`], [`seats`]: pure logic for lesson codes and pupils' namespaces
 //! - [`tasks`], [`copies`]: handing out a task or another function; [`export`], [`archive`]: downloading work
 //!

@@ -9,12 +9,7 @@ use std::{
 use api::{Egress, FunctionSpec, Quota, Timestamp, ids::DEFAULT_NAMESPACE};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    AccessAction, Action,
-    access::shares::Shares,
-    lessons::Pupil,
-    state::{State, command::Expect},
-};
+use crate::{access::shares::Shares, lessons::Pupil, state::State};
 
 /// The maximum number of namespaces, which is enough for one per pupil in a school.
 pub const MAX_NAMESPACES: usize = 512;
@@ -110,30 +105,8 @@ impl State {
     }
 }
 
-/// Returns the action that stores the default namespace in the state, if one of its functions has restricted egress.
-///
-/// Until the namespace is stored, such replicas may be running without restrictions. Storing it makes nodes restart them.
-///
-/// Do not propose the action while a user's change is in progress, because it could overwrite an admin's change to the
-/// default namespace.
-pub fn enforce_default_egress(state: &State) -> Option<Action> {
-    if state.namespaces.contains_key(DEFAULT_NAMESPACE) {
-        return None;
-    }
-    let functions = state.functions().values();
-    let mut specs = functions
-        .filter(|function| function.spec.name.namespace() == DEFAULT_NAMESPACE)
-        .flat_map(|function| function.older.values().chain([&function.spec]));
-    specs.find(|spec| state.egress_limit(spec).is_some())?;
-    Some(Action::Access(AccessAction::PutNamespace {
-        name: DEFAULT_NAMESPACE.to_owned(),
-        namespace: Arc::unwrap_or_clone(default_namespace()),
-        expect: Expect::Present,
-    }))
-}
-
 /// Returns the namespace that every bramble has. Its egress is unrestricted until an admin changes it.
-fn default_namespace() -> Arc<Namespace> {
+pub(crate) fn default_namespace() -> Arc<Namespace> {
     Arc::new(Namespace {
         egress: Egress::ALL,
         egress_allowed: Egress::ALL,

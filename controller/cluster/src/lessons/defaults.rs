@@ -1,14 +1,10 @@
-//! Makes classes private unless their teacher has chosen otherwise, and decides when new names need approval.
+//! Decides when new names need approval.
 
 use std::time::Duration;
 
 use api::Timestamp;
 
-use crate::{
-    LessonAction,
-    lessons::{ClassChange, Lesson},
-    state::State,
-};
+use crate::{LessonAction, lessons::Lesson, state::State};
 
 /// How long new names can join a class without approval. It covers a school day, and ends before the next one.
 const FIRST_DAY: Duration = Duration::from_hours(12);
@@ -20,20 +16,6 @@ impl Lesson {
     pub fn is_first_day(&self, started: Timestamp, now: Timestamp) -> bool {
         !self.is_first_day_over && (started..=now).contains(&self.began) && now.since(self.began) < FIRST_DAY
     }
-}
-
-/// Returns an action that makes a class of an earlier release private. Those releases did not record whether the
-/// teacher had chosen to share the pupils' work.
-pub fn make_private(state: &State) -> Option<LessonAction> {
-    let mut classes = state.lessons().iter();
-    let (code, _) = classes.find(|(_, class)| !class.is_private && !class.is_shared)?;
-    Some(LessonAction::ChangeClass {
-        code: code.clone(),
-        change: ClassChange {
-            is_private: Some(true),
-            ..ClassChange::default()
-        },
-    })
 }
 
 /// Returns an action that ends the first day of a class that began after `now`. The clock has gone back, so that day

@@ -2,9 +2,12 @@
 //!
 //! A controller gets its state from a snapshot or by replaying the log, and may run the previous release. A conversion
 //! on loading must therefore leave the outcome of every later command unchanged, and its result must be readable by the
-//! previous release.
+//! previous release. The other [`conversions`] are commands.
 
+pub(crate) mod commands;
 pub(crate) mod events;
+
+pub use commands::{conversions, switches};
 
 use crate::State;
 

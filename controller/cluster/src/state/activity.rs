@@ -9,6 +9,7 @@ pub use api::v1::ActivityKind as Kind;
 use api::{FunctionName, Message, NodeId, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use crate::migrate::events::is_recovery_without_id;
 use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
 pub(crate) use subjects::{About, kind_of_note};
 

@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 
 use api::{FunctionName, tasks};
 
-use super::TaskAction;
-use crate::{Action, FunctionAction, state::State};
+use crate::state::State;
 
 impl State {
     /// Whether `name` is a function that a pupil received from the teacher.
@@ -51,30 +50,4 @@ impl State {
         }
         files
     }
-}
-
-/// Returns the action that starts the exemption, unless it is in force.
-pub fn exemption(state: &State) -> Option<TaskAction> {
-    (!state.exempts_handouts).then_some(TaskAction::ExemptHandouts {})
-}
-
-/// Whether the exemption affects `action`.
-pub fn affects(state: &State, action: &Action) -> bool {
-    match action {
-        Action::Function(
-            FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
-        ) => state.is_task(spec) || is_awaited(state),
-        _ => false,
-    }
-}
-
-/// Whether there are handouts that the exemption does not cover yet, as after a restore.
-pub fn is_awaited(state: &State) -> bool {
-    let mut pupils = state
-        .namespaces
-        .values()
-        .filter_map(|namespace| namespace.pupil.as_ref());
-    !state.exempts_handouts
-        && (state.lessons().values().any(|class| !class.tasks.is_empty())
-            || pupils.any(|pupil| !pupil.tasks.is_empty()))
 }

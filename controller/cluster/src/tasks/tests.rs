@@ -233,11 +233,9 @@ fn handing_out_again_keeps_a_copy_with_its_own_settings() {
 #[test]
 fn only_delivered_copies_are_exempt_from_the_quota() {
     let mut world = class(&["ada"]);
-    assert!(!handouts::is_awaited(&world.state));
     hand_out(&mut world, "greet").unwrap();
     let mut world = world.does(program("a.ada", ""));
     assert!(world.apply(program("b.ada", "")).into_result().is_err());
-    assert!(handouts::is_awaited(&world.state));
 
     let withdraw = TaskAction::WithdrawTask {
         code: CODE.to_owned(),

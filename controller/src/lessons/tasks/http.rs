@@ -127,7 +127,6 @@ pub(in crate::lessons) async fn hand_out(
     code: &str,
     name: &FunctionName,
 ) -> Result<v1::Copied, ApiError> {
-    bramble.exempt_handouts().await;
     let state = bramble.state();
     let task = state.task(name).ok_or_else(|| no_such_task(name.name()))?;
     if let Some(problem) = task.problem() {

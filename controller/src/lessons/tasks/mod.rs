@@ -15,7 +15,7 @@ use std::time::Duration;
 use api::Revision;
 use cluster::{
     leader::replaced_files::keep_replaced,
-    tasks::{handouts, plan, renames},
+    tasks::{plan, renames},
 };
 
 use crate::leader::{Bramble, LeaderTask};
@@ -57,9 +57,7 @@ impl LeaderTask for Latecomers {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn pass(&mut self) -> Option<Duration> {
-        if handouts::is_awaited(&self.bramble.state()) {
-            self.bramble.exempt_handouts().await;
-        }
+        self.bramble.turn_on_switches().await.ok()?;
         let state = self.bramble.state();
         if self.settled == Some(state.revision()) {
             return None;

@@ -105,7 +105,6 @@ async fn reset(
     let task = state.task_of(&copy).filter(|task| *task.name != copy);
     let task = task.ok_or_else(|| no_such_task(name))?;
     let Some(function) = state.function(&copy) else {
-        bramble.exempt_handouts().await;
         let action = plan::redeliver(&bramble.state(), task, pupil).map_err(ApiError::forbidden)?;
         // The teacher is the author, so that the starter does not count as the pupil's own work.
         let teacher = state.lesson_of(pupil).map_or(user, |class| class.by.as_str());

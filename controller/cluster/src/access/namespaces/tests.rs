@@ -8,6 +8,7 @@ use crate::{
     access::permissions::Role,
     functions::secrets::SecretName,
     leader::sync::desired,
+    migrate::commands::enforce_default_egress,
     sealed::Sealed,
     state::{action::Action, command::Expect},
     testing::{World, bramble, name, pi, refused, spec},

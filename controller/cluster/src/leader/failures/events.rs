@@ -9,10 +9,9 @@ use api::{FunctionName, Message, Timestamp, backoff::Backoff, message, queue::ev
 
 use crate::{
     functions::Function,
-    migrate::events::is_recovery_without_id,
     state::{
         State,
-        activity::{About, Kind, REPEAT_WINDOW},
+        activity::{About, Kind, REPEAT_WINDOW, is_recovery_without_id},
         apply::Change,
     },
     time::Moment,

@@ -19,6 +19,7 @@ use crate::{
         requests::{Claim, MAX_NEW_NAMES, Reply, Request, Requests},
     },
     memory::pools::pools,
+    migrate::commands::make_private,
     queue::QueuedCall,
     testing::{World, bramble, moment, name, refused},
 };
@@ -239,12 +240,12 @@ fn an_approval_is_for_one_device_and_expires() {
 #[test]
 fn only_a_class_that_the_teacher_shared_stays_public() {
     let old = lesson();
-    let action = defaults::make_private(&old.state).unwrap();
+    let action = make_private(&old.state).unwrap();
     let world = old.does(action);
     assert!(world.state.lessons()[CODE].is_private);
     let world = changed(world, r#"{"private":false}"#);
     let world = changed(world, r#"{"title":"8b"}"#);
-    assert_eq!(defaults::make_private(&world.state), None);
+    assert_eq!(make_private(&world.state), None);
     assert!(world.state.has_new_data());
     assert!(!changed(world, r#"{"private":true}"#).state.lessons()[CODE].is_shared);
 }
