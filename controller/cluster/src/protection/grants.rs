@@ -47,7 +47,7 @@ impl State {
         Ok(())
     }
 
-    /// Returns the action that withdraws unclaimed grants, if there are any. They come from earlier releases, from
+    /// Returns the action that withdraws unclaimed grants, if there are any. They come from stored data, from
     /// restores, and from the removal of a user or namespace whose token or function was never created.
     pub fn revoking_unclaimed_grants(&self) -> Option<ProtectionAction> {
         (!self.unclaimed_grants().is_empty()).then_some(ProtectionAction::RevokeUnclaimedGrants {})

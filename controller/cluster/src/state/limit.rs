@@ -1,6 +1,6 @@
 //! The names of the limits in [`Refusal::TooMany`], and their messages.
 //!
-//! The names are sent between controllers, and older releases print them verbatim, so they must not change.
+//! The names are sent between controllers, which look them up by their text, so they must not change.
 
 use api::{Message, message};
 

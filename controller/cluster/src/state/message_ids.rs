@@ -1,7 +1,7 @@
 //! Limits the size of the message ids in the state.
 //!
 //! A message id includes the message's arguments, which can be large, such as a replica's last output. Ids are used
-//! only for translation. Older releases drop ids, so no decision may depend on them.
+//! only for translation. Stored texts may lack an id, so no decision may depend on them.
 
 use api::{Message, MessageId, message::Argument};
 

@@ -411,7 +411,7 @@ fn pictures_outdate_a_score_only_if_a_program_may_read_them() {
         .fold(world, |world, path| upload(world, path, Some(b"1")));
     hand_out(&mut world, "greet").unwrap();
     let score = |world: &World| Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
-    // This covers every picture, as the scores of release 0.9 do.
+    // This covers every picture, as a stored score may.
     let complete = score(&world);
     let world = world.does(showing("![](old.png) ![](cat.png)"));
     let scores = [complete, score(&world)];

@@ -34,7 +34,7 @@ fn with_bell(annotations: &str) -> State {
     state
 }
 
-/// Stores a function as version 0.6 did: unchecked, and without `standalone_schedule`.
+/// Stores a function unchecked, and without `standalone_schedule`.
 fn stored(annotations: &str) -> State {
     let (mut state, mut spec) = (bramble().state, spec("bell"));
     Arc::make_mut(&mut spec).annotations = serde_json::from_str(&format!("{{{annotations}}}")).unwrap();
