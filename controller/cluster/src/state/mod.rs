@@ -13,7 +13,6 @@ pub(crate) mod limit;
 pub(crate) mod message_ids;
 pub mod outcome;
 pub mod release;
-pub mod versions;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
