@@ -90,7 +90,6 @@ impl Pi {
                 name: format!("pi{index}"),
                 address: format!("10.0.0.{}:7443", index + 1).parse().unwrap(),
                 memory,
-                version: env!("CARGO_PKG_VERSION").to_owned(),
                 ..fixtures::facts()
             },
             capacity_mib,

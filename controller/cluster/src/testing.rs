@@ -127,11 +127,9 @@ impl World {
         })
     }
 
-    /// Adds a node that runs the current version.
-    pub(crate) fn current_node(self, number: u128) -> Self {
-        self.node_with(number, 924, |facts| {
-            env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
-        })
+    /// Adds a Pi with 1 GB of memory.
+    pub(crate) fn pi(self, number: u128) -> Self {
+        self.node_with(number, 924, |_| ())
     }
 
     /// Creates or changes a namespace.

@@ -96,7 +96,6 @@ impl Node {
                 .map(|platform| platform.parse().expect("a platform"))
                 .collect(),
             engine: EngineKind::Fake,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
             ..fixtures::facts()
         };
         Self {

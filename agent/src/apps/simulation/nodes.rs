@@ -68,7 +68,6 @@ impl Node {
         let facts = NodeFacts {
             name: format!("pi-{number}"),
             address: format!("10.0.0.{number}:7443").parse().unwrap(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
             system: Some(SystemFacts {
                 version: "0.7.0".to_owned(),
                 architecture: "arm64".to_owned(),

@@ -27,7 +27,6 @@ const NAMESPACES: [&str; 3] = ["openfaas-fn", "shop", "zoe"];
 /// Returns a bramble with [`NAMESPACES`] and one node. Functions may not use the node's devices yet.
 fn world() -> World {
     let world = bramble().node_with(1, 924, |facts| {
-        env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
         facts.devices = "gpio,i2c".parse().unwrap();
     });
     world.namespace("shop", Namespace::default()).lesson(&["zoe"])

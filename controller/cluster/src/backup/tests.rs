@@ -63,8 +63,8 @@ pub(super) fn full() -> World {
         values: [("visits".to_owned(), Some(Value::from(&b"17"[..])))].into(),
     };
     bramble()
-        .current_node(1)
-        .current_node(2)
+        .pi(1)
+        .pi(2)
         .does(admin("old hash"))
         .namespace("shop", Namespace::default())
         .user("vera", Role::Deployer, Some("shop"))
@@ -121,7 +121,7 @@ fn restore(state: &State) -> Action {
 
 #[test]
 fn restore_adds_all_items_except_the_existing_admin() {
-    let (full, fresh) = (full().state, bramble().current_node(1).does(admin("new hash")));
+    let (full, fresh) = (full().state, bramble().pi(1).does(admin("new hash")));
     assert!(is_fresh(&fresh.state) && !is_fresh(&full));
     let preview = changes(&fresh.state, items(&full).iter());
     assert_eq!(

@@ -36,7 +36,7 @@ struct Class {
 
 fn four_nodes() -> World {
     (1..=4)
-        .fold(bramble(), World::current_node)
+        .fold(bramble(), World::pi)
         .user("teacher", Role::Admin, None)
         .lesson(&["ada", "ben"])
 }

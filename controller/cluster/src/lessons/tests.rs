@@ -46,9 +46,7 @@ fn lesson() -> World {
         ..Lesson::default()
     };
     let code = CODE.to_owned();
-    let world = bramble()
-        .current_node(1)
-        .does(LessonAction::StartLesson { code, lesson });
+    let world = bramble().pi(1).does(LessonAction::StartLesson { code, lesson });
     world.does(join("zoe", "Zoë"))
 }
 

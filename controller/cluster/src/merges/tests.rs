@@ -24,7 +24,7 @@ const QUOTA: Quota = Quota {
 
 fn class() -> World {
     bramble()
-        .current_node(1)
+        .pi(1)
         .user("admin", Role::Admin, None)
         .lesson(&["zoe", "zo"])
 }
@@ -218,7 +218,7 @@ fn only_namespaces_of_former_pupils_are_listed_as_leftovers() {
         quota: QUOTA,
         ..Namespace::default()
     };
-    let mut world = bramble().current_node(1).user("admin", Role::Admin, None);
+    let mut world = bramble().pi(1).user("admin", Role::Admin, None);
     world = world
         .lesson(&["ada", "granted", "shared"])
         .user("vera", Role::Deployer, None);

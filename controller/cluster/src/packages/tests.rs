@@ -28,7 +28,6 @@ fn python(machine: &str) -> PythonFacts {
 fn mixed() -> World {
     let node = |world: World, number, machine| {
         world.node_with(number, 924, |facts| {
-            env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
             facts.python = Some(python(machine));
         })
     };

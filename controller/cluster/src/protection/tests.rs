@@ -97,7 +97,7 @@ fn removing_a_caller_revokes_its_access_grants() {
 #[test]
 fn protecting_a_function_drains_its_unprotected_replicas_at_once() {
     let world = bramble()
-        .current_node(1)
+        .pi(1)
         .deployed("door")
         .settled()
         .deployed(DOOR)
@@ -152,7 +152,7 @@ proptest! {
     fn every_change_of_rules_or_tokens_reaches_the_gateways(
         history in prop::collection::vec(prop::sample::select(changes()), 40)
     ) {
-        let mut world = bramble().current_node(1);
+        let mut world = bramble().pi(1);
         let mut known = routes(&world.state);
         for action in history {
             world.apply(action);

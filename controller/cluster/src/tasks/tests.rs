@@ -68,7 +68,7 @@ fn class(pupils: &[&str]) -> World {
     let mut lesson = Lesson::default();
     lesson.quota.functions = Some(2);
     let code = CODE.to_owned();
-    let world = bramble().current_node(1).does(task("greet", "first"));
+    let world = bramble().pi(1).does(task("greet", "first"));
     let world = world.does(LessonAction::StartLesson { code, lesson });
     pupils.iter().fold(world, |world, pupil| world.does(join(pupil)))
 }

@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn a_missing_health_check_is_reported() {
-        let state = bramble().current_node(1).deployed(CHECKED).build();
+        let state = bramble().pi(1).deployed(CHECKED).build();
         let memory = LeaderMemory::new(&state, moment(0));
         let advice = advice(&state, &memory, state.function(&name("web")).unwrap());
         assert!(advice.unwrap().contains("has no HEALTHCHECK"));

@@ -420,10 +420,7 @@ fn misspelt_and_misplaced_settings_are_reported() {
             &[],
         ),
     ] {
-        let world = bramble()
-            .current_node(1)
-            .deployed(&format!("env,{fields}"))
-            .settled();
+        let world = bramble().pi(1).deployed(&format!("env,{fields}")).settled();
         let sentences = sentences(&world.state, &leader_memory(&world), &name("env"));
         let warnings: Vec<_> = sentences[1..].iter().map(ToString::to_string).collect();
         assert_eq!(warnings, expected, "{fields}");

@@ -91,7 +91,7 @@ fn the_state_and_the_leaders_memory_stay_bounded_for_five_years() {
         assert!(!memory.contains("temporary"), "{memory}");
         sizes.push((encode(bramble.state()).len(), memory.len()));
         bramble.apply(NodeAction::RemoveNode { id: pi(second) });
-        bramble.change(|world| world.current_node(second + 1));
+        bramble.change(|world| world.pi(second + 1));
     }
     // Allow a little growth, because counters gain digits, and the id and call totals of each removed Pi are kept.
     let (second, fifth) = (sizes[1], sizes[4]);

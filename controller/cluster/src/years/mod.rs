@@ -37,10 +37,7 @@ struct Simulation {
 impl Simulation {
     /// Starts at midnight on 1 January 2027, with two Pis and an admin.
     fn new() -> Self {
-        let world = bramble()
-            .current_node(1)
-            .current_node(2)
-            .user("admin", Role::Admin, None);
+        let world = bramble().pi(1).pi(2).user("admin", Role::Admin, None);
         Self {
             memory: LeaderMemory::new(&world.state, Moment::default()),
             world,

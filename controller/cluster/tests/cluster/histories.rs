@@ -51,7 +51,6 @@ fn facts(node: u8, mib: u32) -> Box<NodeFacts> {
         memory: Memory::from_mib(mib),
         cpu: Cpu::from_cores(1),
         platforms: vec!["linux/arm64".parse().unwrap()],
-        version: env!("CARGO_PKG_VERSION").to_owned(),
         ..fixtures::facts()
     })
 }

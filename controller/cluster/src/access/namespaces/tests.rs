@@ -73,14 +73,14 @@ const REQUESTS_LAN_HOST: &str = r#"env.shop,"annotations":{"bramble.egress":"192
 
 #[test]
 fn requested_egress_is_granted_only_within_the_namespace_limit() {
-    let world = bramble().current_node(1).deployed("env").settled();
+    let world = bramble().pi(1).deployed("env").settled();
     assert_eq!(
         ordered_egress(&world, pi(1)),
         None,
         "egress is unrestricted by default"
     );
 
-    let mut world = bramble().current_node(1).namespace("shop", Namespace::default());
+    let mut world = bramble().pi(1).namespace("shop", Namespace::default());
     let (spec, expect) = (spec(REQUESTS_LAN_HOST), Expect::Any);
     let refusal = refused(&mut world, FunctionAction::PutFunction { spec, expect });
     assert!(
@@ -114,17 +114,17 @@ const NO_EGRESS: &str = r#"env,"annotations":{"bramble.egress":"none"}"#;
 
 #[test]
 fn egress_rules_apply_in_the_unmodified_default_namespace() {
-    let world = bramble().current_node(1).deployed(NO_EGRESS).planned();
+    let world = bramble().pi(1).deployed(NO_EGRESS).planned();
     assert!(world.state.namespaces.is_empty());
     assert_eq!(ordered_egress(&world, pi(1)).unwrap(), "none");
 }
 
 #[test]
 fn enforcing_egress_in_the_default_namespace_restarts_replicas_once() {
-    let open = bramble().current_node(1).deployed("env").settled();
+    let open = bramble().pi(1).deployed("env").settled();
     assert_eq!(enforce_default_egress(&open.state), None);
 
-    let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
+    let world = bramble().pi(1).deployed(NO_EGRESS).settled();
     let generation = world.state.generation(pi(1));
     let action = enforce_default_egress(&world.state).unwrap();
     let world = world.does(action);
@@ -136,7 +136,7 @@ fn enforcing_egress_in_the_default_namespace_restarts_replicas_once() {
 
 #[test]
 fn storing_the_default_namespace_replaces_its_unrestricted_replicas() {
-    let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
+    let world = bramble().pi(1).deployed(NO_EGRESS).settled();
     let version = world.state.function(&name("env")).unwrap().version;
     let world = world.does(AccessAction::ChangeNamespace {
         name: "openfaas-fn".to_owned(),
@@ -158,7 +158,7 @@ fn change(egress: &str) -> Action {
 #[test]
 fn replicas_whose_egress_changes_are_replaced_one_at_a_time() {
     let mut world = (1..=3)
-        .fold(bramble(), World::current_node)
+        .fold(bramble(), World::pi)
         .namespace("shop", with_egress("internet,lan", "internet,lan"))
         .deployed("env.shop")
         .scaled("env.shop", 3)
@@ -190,7 +190,7 @@ fn replicas_whose_egress_changes_are_replaced_one_at_a_time() {
 fn tightening_egress_drains_old_replicas_even_if_new_replicas_fail() {
     for (before, after, left) in [("internet,lan", "internet", 0), ("internet", "internet,lan", 1)] {
         let world = bramble()
-            .current_node(1)
+            .pi(1)
             .namespace("shop", with_egress(before, before))
             .deployed("env.shop")
             .settled()

@@ -152,7 +152,7 @@ fn sleeping_function_is_not_woken_if_the_quota_is_used_up() {
         replicas: Some(1),
         ..NONE
     };
-    let world = limited(bramble().current_node(1), quota)
+    let world = limited(bramble().pi(1), quota)
         .deployed("one.shop")
         .scaled("one.shop", 0)
         .deployed("two.shop")

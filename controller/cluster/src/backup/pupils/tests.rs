@@ -8,10 +8,7 @@ use crate::{
 
 /// Returns a class from which Emil has been removed, and a backup from before that.
 fn without_emil() -> (World, Vec<Item>) {
-    let world = bramble()
-        .current_node(1)
-        .lesson(&["emil", "ada"])
-        .deployed("dice.emil");
+    let world = bramble().pi(1).lesson(&["emil", "ada"]).deployed("dice.emil");
     let backup = items(&world.state);
     let mut world = world.does(LessonAction::RemovePupil {
         code: "class".to_owned(),

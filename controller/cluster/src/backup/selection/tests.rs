@@ -57,7 +57,7 @@ fn backup() -> Vec<Item> {
 }
 
 fn in_use() -> World {
-    bramble().current_node(1).does(admin("new hash")).deployed("env")
+    bramble().pi(1).does(admin("new hash")).deployed("env")
 }
 
 fn contents(state: &State, items: &[Item]) -> (Contents, DisplacedPupils) {

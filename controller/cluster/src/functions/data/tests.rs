@@ -26,7 +26,7 @@ fn deploy(function: &str) -> FunctionAction {
 }
 
 fn game() -> World {
-    bramble().current_node(1).does(deploy("game"))
+    bramble().pi(1).does(deploy("game"))
 }
 
 fn edit(files: &[(&str, &str)], based_on: u64) -> FunctionAction {

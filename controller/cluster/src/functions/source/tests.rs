@@ -40,12 +40,11 @@ fn change(text: &str, based_on: Option<u64>) -> Action {
     })
 }
 
-/// Two nodes that support source code, with a replica of `hello` on each.
+/// Two nodes, with a replica of `hello` on each.
 fn running() -> World {
-    let version = |facts: &mut api::NodeFacts| env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
     bramble()
-        .node_with(1, 924, version)
-        .node_with(2, 924, version)
+        .pi(1)
+        .pi(2)
         .does(deploy("", "one"))
         .scaled("hello", 2)
         .settled()

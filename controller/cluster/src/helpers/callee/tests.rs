@@ -9,7 +9,7 @@ use crate::{
 
 /// Two lessons, each with a pupil named Zoë.
 fn school() -> State {
-    let mut world = bramble().current_node(1);
+    let mut world = bramble().pi(1);
     for (code, pupils) in [
         ("red-fox", &[("zoe", "Zoë")][..]),
         (

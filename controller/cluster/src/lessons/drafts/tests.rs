@@ -59,7 +59,7 @@ impl Class {
     /// A class in which Ada has the function `hello`.
     fn of(pupils: &[&str]) -> Self {
         Self {
-            world: bramble().current_node(1).lesson(pupils).does(save_hello("saved")),
+            world: bramble().pi(1).lesson(pupils).does(save_hello("saved")),
             pending: PendingDrafts::default(),
         }
     }

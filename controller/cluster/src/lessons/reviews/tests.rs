@@ -35,7 +35,7 @@ fn save(function: &str, code: &str) -> FunctionAction {
 /// A class in which Ada and Ben have untouched copies of the task `greet`.
 fn class() -> World {
     let task = save(r#"greet,"annotations":{"bramble.task":"true"}"#, "start");
-    let world = bramble().current_node(1).lesson(&["ada", "ben"]).does(task);
+    let world = bramble().pi(1).lesson(&["ada", "ben"]).does(task);
     let task = world.state.task(&name("greet")).unwrap();
     let (mut actions, _) = tasks::plan::hand_out(&world.state, "class", task, false, false).unwrap();
     world.does(actions.remove(0))

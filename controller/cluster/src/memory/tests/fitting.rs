@@ -35,7 +35,7 @@ fn a_cached_replica_moves_when_a_reservation_takes_its_memory() {
     let leader = Leader::new(world).deploy(&reserved("awake", 500)).run(2);
     assert_eq!(leader.placed(), ["b", "awake"]);
     assert!(leader.problem("a").unwrap().contains("memory"));
-    assert_eq!(leader.world.current_node(2).settled().spread("a"), [(2, 1)]);
+    assert_eq!(leader.world.pi(2).settled().spread("a"), [(2, 1)]);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_new_version_starts_beside_its_predecessor() {
         .deployed(&cached("a", 500))
         .deployed(&cached("b", 500))
         .settled();
-    let world = world.current_node(2).deployed(&cached("b", 400)).planned();
+    let world = world.pi(2).deployed(&cached("b", 400)).planned();
     assert_eq!(world.spread("b"), [(1, 2)]);
     let version = world.state.function(&name("b")).unwrap().version;
     assert_eq!(world.settled().serving_versions("b"), [version]);

@@ -25,7 +25,7 @@ use crate::{
 
 /// Returns a bramble of nodes, each with 724 MiB for replicas.
 fn nodes(count: u128) -> World {
-    (1..=count).fold(bramble(), World::current_node)
+    (1..=count).fold(bramble(), World::pi)
 }
 
 fn reserved(function: &str, mib: u32) -> String {

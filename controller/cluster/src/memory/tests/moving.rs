@@ -6,7 +6,7 @@ use crate::apps::{Outline, place::Needs};
 /// Returns two nodes, the first of which has `a` and `b`.
 fn lopsided() -> Leader {
     let world = nodes(1).deployed(&cached("a", 400)).deployed(&cached("b", 400));
-    Leader::new(world.settled().current_node(2))
+    Leader::new(world.settled().pi(2))
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_node_without_docker_gets_no_new_replicas() {
 fn only_replicas_that_cannot_answer_leave_a_failed_engine() {
     let world = nodes(1).deployed("answers").deployed("died");
     let mut leader = Leader::new(world).deploy("starting").pass();
-    leader.world = leader.world.current_node(2);
+    leader.world = leader.world.pi(2);
     leader.node(1).engine = EngineHealth::Down;
     leader.called.push("died");
     leader = leader.pass();
@@ -99,7 +99,7 @@ fn the_first_node_to_start_takes_over_cached_replicas_as_fast_as_it_loads_them()
         for number in 0..20 {
             leader = leader.deploy(&cached(&format!("f{number}"), 24));
         }
-        let mut world = leader.world.planned().current_node(2);
+        let mut world = leader.world.planned().pi(2);
         let mut observed = crate::Observed {
             leader: pi(1),
             nodes_booting: true,
@@ -161,7 +161,7 @@ fn an_overfull_cache_is_shared_with_a_new_node_and_then_settles() {
         let world = (0..functions).fold(nodes(1), |world, number| {
             world.deployed(&cached(&format!("f{number}"), 200))
         });
-        let leader = Leader::new(world.settled().current_node(2)).run(250);
+        let leader = Leader::new(world.settled().pi(2)).run(250);
         let moved = leader.world.state.replicas_on(pi(2)).count();
         assert_eq!((moved, leader.writes), (moves, 2 * moves));
     }

@@ -39,7 +39,7 @@ fn node_hands_over_its_controller_role_before_shutdown() {
 
 #[test]
 fn power_orders_go_only_to_nodes_that_are_reporting() {
-    let world = bramble().current_node(1).current_node(2).node(3, 724).down(3);
+    let world = bramble().pi(1).pi(2).node(3, 724).down(3);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let send_report = |memory: &mut LeaderMemory, number| {
         receive(

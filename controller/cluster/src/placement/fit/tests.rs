@@ -124,7 +124,7 @@ fn prediction_respects_quotas_labels_and_permissions() {
         ..Namespace::default()
     };
     let world = admin()
-        .current_node(1)
+        .pi(1)
         .namespace("shop", shop)
         .user("vera", Role::Deployer, Some("shop"));
     let world = world.deployed(r#"env,"labels":{"com.openfaas.scale.min":"2","com.openfaas.scale.max":"4"}"#);

@@ -56,7 +56,7 @@ impl Scenario {
 
     /// Starts with one node, on which a working version serves.
     fn serving(extra: &str) -> Self {
-        let mut scenario = Self::on(bramble().current_node(1));
+        let mut scenario = Self::on(bramble().pi(1));
         scenario.deploy("first", extra).run(5);
         scenario
     }
@@ -266,7 +266,7 @@ fn update_that_hangs_during_its_probation_is_not_confirmed() {
 }
 
 fn with_secret(acts: &str, extra: &str) -> Scenario {
-    let mut scenario = Scenario::on(bramble().current_node(1));
+    let mut scenario = Scenario::on(bramble().pi(1));
     scenario
         .add_secret("key")
         .deploy(acts, &format!(r#","secrets":["key"]{extra}"#))
@@ -326,7 +326,6 @@ fn blocked_update_waits_for_its_obstacle_to_go() {
 fn withdrawn_rights_and_new_protection_apply_to_the_old_version() {
     let world = bramble().node_with(1, 924, |facts| {
         facts.devices = "gpio,i2c".parse().unwrap();
-        env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
     });
     let mut scenario = Scenario::on(world.allowed(1, "gpio,i2c"));
     scenario.add_secret("kept").add_secret("withdrawn");
@@ -394,7 +393,7 @@ proptest! {
         steps in prop::collection::vec((0..6_usize, 0..=3_u32, 0..50_u64, any::<bool>()), 1..6),
     ) {
         let (extra, most) = if is_large { (LARGE, u32::try_from(nodes).unwrap()) } else { ("", 3) };
-        let mut scenario = Scenario::on((1..=nodes).fold(bramble(), World::current_node));
+        let mut scenario = Scenario::on((1..=nodes).fold(bramble(), World::pi));
         scenario.deploy("first", extra).run(5);
         for (kind, replicas, seconds, is_elected) in steps {
             let acts = ["first", "second", "raises", "silent", "stumbles", "crashes"][kind];

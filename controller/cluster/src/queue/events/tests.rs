@@ -134,10 +134,7 @@ fn only_edits_by_users_emit_a_deployed_event() {
 
 #[test]
 fn every_node_status_change_emits_an_event_with_the_node_name() {
-    let world = bramble()
-        .current_node(1)
-        .deployed(&on("alarm", "node.*"))
-        .current_node(2);
+    let world = bramble().pi(1).deployed(&on("alarm", "node.*")).pi(2);
     let node = world.state.node_name(pi(2));
     let world = world.down(2).up(2).down(2).up(2).ordered_off(&[2]).down(2);
     let mut world = world.does(NodeAction::RemoveNode { id: pi(2) });

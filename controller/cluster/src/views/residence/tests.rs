@@ -18,7 +18,7 @@ const MAY_SLEEP: &str = r#""labels": {"com.openfaas.scale.zero": "true"}"#;
 /// One Pi with `echo`, which has a reservation, and `env`, which may sleep.
 fn world() -> World {
     bramble()
-        .current_node(1)
+        .pi(1)
         .deployed("echo")
         .deployed(&format!("env,{MAY_SLEEP}"))
         .settled()

@@ -13,7 +13,7 @@ use crate::{
 };
 
 fn with_a_class() -> World {
-    let world = bramble().current_node(1).lesson(&["ada"]);
+    let world = bramble().pi(1).lesson(&["ada"]);
     world.deployed("env").deployed("env.ada")
 }
 

@@ -44,7 +44,6 @@ fn facts(number: u128) -> NodeFacts {
     NodeFacts {
         name: format!("pi-{number}"),
         address: format!("10.0.0.{number}:7443").parse().unwrap(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
         ..fixtures::facts()
     }
 }
