@@ -133,7 +133,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     } else if spec.has_dormant_schedule() {
         let problem = message!(
             "triggers.schedule-dormant",
-            "the schedule is disabled, because the function was deployed before Bramble 0.7 without the topic cron-function: redeploy the function to enable it"
+            "the schedule is disabled, because the function was deployed without the topic cron-function: redeploy the function to enable it"
         );
         found.problems.push(problem);
     }
@@ -207,7 +207,7 @@ impl Findings {
         if spec.has_dormant_events() {
             self.by
                 .push(message!("triggers.by-dormant-events", "the bramble's events"));
-            self.problems.push(message!("triggers.events-dormant", "event triggers are disabled, because the function was deployed before Bramble 0.8; redeploy it to enable them"));
+            self.problems.push(message!("triggers.events-dormant", "event triggers are disabled, because the function was deployed before they were available; redeploy it to enable them"));
         }
         if spec.events.is_empty() {
             return;

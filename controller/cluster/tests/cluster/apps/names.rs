@@ -165,7 +165,7 @@ fn loopback_port_is_reachable_only_while_an_admin_has_chosen_it() {
 }
 
 #[test]
-fn extra_name_belongs_to_one_app_and_needs_every_pi_updated() {
+fn extra_name_belongs_to_one_app() {
     let mut leader = Leader::with_shop();
     deploy(&mut leader, "blog", &[("web", 80)]);
     leader.change(AppChange::Names(naming(Some(80), &["a.lan"])));
