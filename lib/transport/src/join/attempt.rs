@@ -6,7 +6,8 @@ use api::{
     Message, NodeId, ToMessage,
     encoding::versioned::DecodeError,
     message,
-    nodes::join::{Announcement, BrambleId, Sighting},
+    nodes::join::{Announcement, BrambleId, Role, Sighting, Standing},
+    updates::Version,
 };
 use rustls_pki_types::CertificateDer;
 use tokio::{net::TcpStream, time::timeout};
@@ -216,7 +217,7 @@ impl PendingJoin {
     }
 }
 
-/// Sends a join request and returns the host's response.
+/// Sends a join request and returns the host's response. A leader that is too old is not asked.
 ///
 /// # Errors
 /// [`JoinError`]; see [`JoinError::is_untrusted_host`].
@@ -224,6 +225,20 @@ pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<JoinOutcome, JoinE
     let certificate_request = attempt.key.request().map_err(JoinError::OwnKey)?;
     let (mut connection, host) =
         JoinConnection::greet(attempt.key, attempt.to, attempt.expected_host, attempt.secret).await?;
+    // Other members only name their leader, which may be newer.
+    let leads = matches!(
+        host.announcement.standing,
+        Standing::Member {
+            role: Role::Leader(_),
+            ..
+        }
+    );
+    if leads && Version::parse_or_zero(&host.announcement.version).is_too_old() {
+        if let Some(message) = connection.joiner.closing_message(&host) {
+            connection.send(&message).await?;
+        }
+        return Ok(JoinOutcome::Refused(Refusal::HostTooOld));
+    }
     let request = connection
         .joiner
         .request(&host, attempt.introduction, attempt.vote, certificate_request);

@@ -10,6 +10,7 @@ use api::{
     encoding::versioned::Versioned,
     message,
     nodes::join::{Announcement, BrambleId},
+    release::OLDEST_PEER,
 };
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -184,6 +185,8 @@ pub enum Refusal {
     Busy,
     /// The message is malformed, is unexpected, or contradicts an earlier one.
     Damaged,
+    /// The host leads a bramble that is too old for the joiner. The joiner decides this itself.
+    HostTooOld,
     /// A reason that was added in a newer version.
     #[serde(other)]
     Unknown,
@@ -211,6 +214,11 @@ impl ToMessage for Refusal {
             Self::Damaged => message!(
                 "joining.refused-invalid",
                 "the join request is invalid: update this node and the bramble to the same version"
+            ),
+            Self::HostTooOld => message!(
+                "joining.refused-too-old",
+                "the bramble is too old for this node: install Bramble {version} on the other Pis first",
+                version = OLDEST_PEER
             ),
             Self::Unknown => message!(
                 "joining.refused-unknown",
