@@ -1,6 +1,6 @@
 //! Reports the current leader to clients, and passes calls from other controllers to Raft.
 
-use api::{ToMessage, v1};
+use api::{ToMessage, updates::Version, v1};
 use axum::{
     Json,
     body::{Body, Bytes},
@@ -13,7 +13,8 @@ use raft::ProposeError;
 use super::{Bramble, Leader};
 use crate::http::{Allow, ApiError, NodeRequest, Route, Tag, V1Error, get};
 
-/// The path prefix of Raft calls on the node-to-node port. The name of the call follows it.
+/// The path prefix of Raft calls on the node-to-node port. The name of the call follows it, and optionally a slash and
+/// the oldest version that may respond.
 pub const RAFT_PREFIX: &str = "/v1/raft/";
 
 pub(super) fn routes() -> Vec<Route<Leader>> {
@@ -43,7 +44,18 @@ async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Er
 
 /// Handles a Raft call. If the leader sent it, also records the time of this contact.
 pub(super) async fn raft_call(bramble: Bramble, request: NodeRequest) -> Result<Response, StatusCode> {
-    let (from, call) = (request.from, request.rest.clone());
+    let call = match request.rest.split_once('/') {
+        None => request.rest.clone(),
+        Some((call, oldest))
+            if oldest
+                .parse::<Version>()
+                .is_ok_and(|oldest| oldest <= Version::current()) =>
+        {
+            call.to_owned()
+        }
+        Some(_) => return Err(StatusCode::BAD_REQUEST),
+    };
+    let from = request.from;
     let body = request.bytes(raft::network::MAX_CALL_BYTES).await?;
     Ok(match bramble.raft.handle(from, &call, body).await {
         Ok(response) => {

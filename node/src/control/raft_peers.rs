@@ -3,12 +3,17 @@
 use std::{io, net::SocketAddr};
 
 use agent::Members;
-use api::NodeId;
+use api::{NodeId, release::OLDEST_PEER};
 use bytes::Bytes;
-use controller::RAFT_PREFIX;
+use controller::{Controller, RAFT_PREFIX};
 use http::Request;
-use raft::{BoxFuture, Peers};
+use raft::{
+    BoxFuture, Peers,
+    network::call::{PRE_VOTE, VOTE},
+};
 use transport::{Body, Client, ClientError, ConnectError, Peer, read_body};
+
+use super::supervisor::LocalController;
 
 /// The maximum size of a response, in bytes. Responses contain only acknowledgements and log positions.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -17,11 +22,24 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 pub(crate) struct RaftPeers {
     client: Client,
     members: Members,
+    own: LocalController,
 }
 
 impl RaftPeers {
-    pub(crate) fn new(client: Client, members: Members) -> Self {
-        Self { client, members }
+    pub(crate) fn new(client: Client, members: Members, own: LocalController) -> Self {
+        Self { client, members, own }
+    }
+
+    /// Returns the path for a call. Voters that are too old could not store this controller's commands, so they must
+    /// not elect it. But a node may have been updated since its version was recorded, so it is asked at a path that it
+    /// serves only if it has.
+    fn path(&self, to: NodeId, rpc: &str) -> String {
+        let is_too_old = |own: Controller| own.state().node(to).is_some_and(|node| node.facts.is_too_old());
+        if matches!(rpc, VOTE | PRE_VOTE) && self.own.controller().is_some_and(is_too_old) {
+            format!("{RAFT_PREFIX}{rpc}/{OLDEST_PEER}")
+        } else {
+            format!("{RAFT_PREFIX}{rpc}")
+        }
     }
 
     fn address(&self, node: NodeId) -> io::Result<SocketAddr> {
@@ -57,7 +75,7 @@ impl Peers for RaftPeers {
                 id: to,
                 address: self.address(to)?,
             };
-            let request = Request::post(format!("{RAFT_PREFIX}{rpc}"))
+            let request = Request::post(self.path(to, rpc))
                 .body(Body::from(body))
                 .map_err(io::Error::other)?;
             let response = self.client.request(peer, request).await;

@@ -39,6 +39,8 @@ async fn node_routes_return_the_expected_status_codes() {
         ),
         (Method::POST, "/v1/secrets", 4097, StatusCode::BAD_REQUEST),
         (Method::POST, "/v1/raft/unknown", 0, StatusCode::BAD_REQUEST),
+        (Method::POST, "/v1/raft/ping/0.0.1", 0, StatusCode::OK),
+        (Method::POST, "/v1/raft/ping/99.0.0", 0, StatusCode::BAD_REQUEST),
         // The caller is not a controller.
         (Method::POST, "/v1/key", 0, StatusCode::FORBIDDEN),
         (Method::GET, "/v1/queue/", 0, StatusCode::FORBIDDEN),

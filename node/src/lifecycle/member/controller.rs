@@ -29,7 +29,11 @@ impl Member<'_> {
             gateway: self.gateway.clone(),
             catalogue: node_config.catalogue.clone(),
         };
-        let peers = Arc::new(RaftPeers::new(self.clients.control.clone(), self.members.clone()));
+        let peers = Arc::new(RaftPeers::new(
+            self.clients.control.clone(),
+            self.members.clone(),
+            self.controller.clone(),
+        ));
         let plugs = node_config.plugs.clone();
         ControllerSupervisor::new(home.clone(), config, peers, self.members.clone(), plugs, slot)
     }
