@@ -468,7 +468,11 @@ impl Agent {
             let channels = updates::Channels {
                 order: self.sync_outputs.update_order.subscribe(),
                 notice: self.sync_outputs.notice.subscribe(),
-                is_leader_too_old: self.sync_outputs.is_leader_too_old.subscribe(),
+                is_leader_outdated: self.sync_outputs.is_leader_outdated.subscribe(),
+                is_only_node: self
+                    .members
+                    .saved_members()
+                    .is_some_and(|saved| saved.nodes.len() == 1),
                 report: report.clone(),
                 controller_warning: self.controller_warning.clone(),
                 doctor,

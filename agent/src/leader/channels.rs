@@ -61,8 +61,8 @@ pub(crate) struct Outputs {
     pub(crate) holders: watch::Sender<HoldersByDigest>,
     /// The leader's current update order, if any. Receivers are notified only when the order's number changes.
     pub(crate) update_order: watch::Sender<Option<UpdateOrder>>,
-    /// Whether this node has found only a leader that is too old to follow.
-    pub(crate) is_leader_too_old: watch::Sender<bool>,
+    /// Set when an update that skips a release has met a leader that does not keep this node offline.
+    pub(crate) is_leader_outdated: watch::Sender<bool>,
     pub(crate) light: NodeLight,
     pub(crate) screen_message: ScreenMessage,
 }
@@ -83,7 +83,7 @@ impl Outputs {
             }),
             holders: watch::Sender::default(),
             update_order: watch::Sender::default(),
-            is_leader_too_old: watch::Sender::default(),
+            is_leader_outdated: watch::Sender::default(),
             light: NodeLight::default(),
             screen_message: ScreenMessage::default(),
         }
@@ -118,6 +118,8 @@ pub struct NameStatus {
 pub(crate) struct UpdateStatus {
     /// The previous version, which the node keeps reporting while a new one is on trial.
     pub(crate) previous_version: Option<String>,
+    /// See [`Updates::skips_release`](crate::updates::Updates::skips_release).
+    pub(crate) skips_release: bool,
     /// The operating system that the card boots by default, if the card supports system updates.
     pub(crate) system: Option<SystemFacts>,
     /// The outcome of the last update.

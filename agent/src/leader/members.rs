@@ -23,7 +23,6 @@ use api::{
     encoding::versioned::Versioned,
     leader::sync::Routes,
     nodes::join::{BrambleId, Role, Sighting, Standing},
-    updates::Version,
 };
 use gateway::Gateway;
 use parking_lot::RwLock;
@@ -94,18 +93,9 @@ struct Inner {
     gateway: Gateway,
     controller: Option<Box<dyn OwnController>>,
     /// The members that discovery currently sees.
-    sighted: RwLock<BTreeMap<NodeId, Sighted>>,
+    sighted: RwLock<BTreeMap<NodeId, (Vec<SocketAddr>, Role)>>,
     /// The leader according to the local controller. This is updated long before the routes are.
     leader: watch::Sender<Option<NodeId>>,
-}
-
-/// What a member has announced.
-#[derive(Debug)]
-struct Sighted {
-    addresses: Vec<SocketAddr>,
-    role: Role,
-    /// The version that is running, even if it is on trial.
-    version: Option<Version>,
 }
 
 impl Members {
@@ -156,12 +146,10 @@ impl Members {
                 role,
                 ..
             } if announced == bramble && !sighting.addresses.is_empty() => {
-                let sighted = Sighted {
-                    addresses: sighting.addresses.clone(),
-                    role,
-                    version: sighting.announcement.version.parse().ok(),
-                };
-                self.0.sighted.write().insert(node, sighted);
+                self.0
+                    .sighted
+                    .write()
+                    .insert(node, (sighting.addresses.clone(), role));
             }
             _ => self.remove_sighting(node),
         }
@@ -183,15 +171,6 @@ impl Members {
     /// included.
     pub(crate) fn leadership(&self) -> watch::Receiver<Option<NodeId>> {
         self.0.leader.subscribe()
-    }
-
-    /// Returns the version of `node` if it announces that it leads, and is too old to follow.
-    pub(crate) fn too_old_leader(&self, node: NodeId) -> Option<Version> {
-        let sighted = self.0.sighted.read();
-        let leader = sighted
-            .get(&node)
-            .filter(|member| matches!(member.role, Role::Leader(_)))?;
-        leader.version.filter(|version| version.is_too_old())
     }
 
     /// Returns the last known leader.
@@ -254,7 +233,7 @@ impl Members {
     /// is this node. These addresses take precedence over a reported address.
     pub fn discovered_addresses(&self, node: NodeId) -> Vec<SocketAddr> {
         let own = self.own_address(node).map(|address| vec![address]);
-        own.or_else(|| Some(self.0.sighted.read().get(&node)?.addresses.clone()))
+        own.or_else(|| Some(self.0.sighted.read().get(&node)?.0.clone()))
             .unwrap_or_default()
     }
 
@@ -270,7 +249,7 @@ impl Members {
             .or_else(reported)
             .or_else(replicated)
             .or_else(saved)
-            .or_else(|| self.0.sighted.read().get(&node)?.addresses.first().copied())
+            .or_else(|| self.0.sighted.read().get(&node)?.0.first().copied())
     }
 
     /// Returns the address to use for `node` when another node reports it at `address`. This node's own address
@@ -288,7 +267,7 @@ impl Members {
                 Role::Node => false,
             };
             let sighted = self.0.sighted.read();
-            let found = sighted.iter().filter(|(_, member)| has_role(&member.role));
+            let found = sighted.iter().filter(|(_, (_, role))| has_role(role));
             found.map(|(id, _)| *id).collect()
         };
         let routes = self.0.gateway.routes();

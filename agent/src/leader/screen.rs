@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use api::{leader::sync::Orders, release::OLDEST_PEER, updates::Version};
+use api::leader::sync::Orders;
 use tracing::{info, warn};
 
 use crate::machine::screen_message::ScreenMessage;
@@ -22,7 +22,11 @@ impl Screen {
     /// Shows the leader's text or the first-visit code, or else clears the screen.
     pub(super) fn show_orders(&mut self, orders: &Orders) {
         match (&orders.screen_message, &orders.first_visit_code) {
-            (Some(text), _) => self.warn(text),
+            (Some(text), _) => {
+                if self.show(Some(text)) {
+                    warn!("{}", text.replace('\n', " "));
+                }
+            }
             (None, Some(code)) => {
                 let text = format!("First visit: choose the admin password with the code {code}.");
                 if self.show(Some(&text)) {
@@ -41,20 +45,6 @@ impl Screen {
             "This Pi was admitted, but cannot reach the leader at {leader}: {reason}.\n\
              Check that the leader is on, and that the network lets the Pis connect to each other."
         )));
-    }
-
-    /// Explains why this node does not follow a leader that runs `version`.
-    pub(super) fn show_too_old_leader(&mut self, version: Version) {
-        self.warn(&format!(
-            "This Pi's bramble runs Bramble {version}, which is too old for this Pi.\n\
-             Update the other Pis to Bramble {OLDEST_PEER} first."
-        ));
-    }
-
-    fn warn(&mut self, text: &str) {
-        if self.show(Some(text)) {
-            warn!("{}", text.replace('\n', " "));
-        }
     }
 
     /// Returns whether `text` is new.

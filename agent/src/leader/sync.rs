@@ -206,13 +206,6 @@ impl SyncLoop {
         let Some(peer) = self.leader.or_else(|| self.controller()) else {
             return Exchange::Retry;
         };
-        // Without reports, this node is offline to that leader, and gets neither work nor a vote.
-        if let Some(version) = self.members.too_old_leader(peer.id) {
-            self.screen.show_too_old_leader(version);
-            publish(&self.outputs.is_leader_too_old, true);
-            self.rotation.end_turn(peer.id);
-            return self.try_next();
-        }
         self.inputs.triggered.mark_unchanged();
         let report = self.inputs.report.borrow_and_update().clone();
         let mut request = self.request(report.clone(), peer);
@@ -255,6 +248,7 @@ impl SyncLoop {
         self.rotation.end_turn(peer.id);
         self.synced_with = None;
         let epoch = self.gateway.routes().revision.epoch;
+        let skips_release = self.inputs.update.borrow().skips_release;
         match response {
             Ok(SyncResponse::Orders(orders)) if orders.generation.epoch < epoch => {
                 self.report_failure(
@@ -262,6 +256,10 @@ impl SyncLoop {
                     "the controller still leads the bramble from before the recovery",
                 );
                 self.unresponsive = Some((peer.id, Instant::now()));
+                self.try_next()
+            }
+            Ok(SyncResponse::Orders(orders)) if skips_release && orders.screen_message.is_none() => {
+                publish(&self.outputs.is_leader_outdated, true);
                 self.try_next()
             }
             Ok(SyncResponse::Orders(orders)) => {
@@ -501,7 +499,6 @@ impl SyncLoop {
     /// Applies the leader's orders. Returns `false` if this node rejects them.
     fn apply_orders(&mut self, orders: Orders) -> bool {
         self.screen.show_orders(&orders);
-        publish(&self.outputs.is_leader_too_old, false);
         let has_changes =
             orders.routes.is_some() || orders.route_changes.is_some() || orders.desired.is_some();
         if let Some(routes) = orders.routes {

@@ -39,7 +39,7 @@ use gateway::Gateway;
 use tokio::{
     sync::{Mutex, watch},
     task::spawn_blocking,
-    time::sleep,
+    time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -63,6 +63,10 @@ const MIN_CONTACT_TIME: Duration = Duration::from_secs(10);
 /// The time within which a newly installed version must become healthy. Otherwise it is rolled back.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// How long an update that skips a release waits for a leader. It ends before [`TRIAL_TIMEOUT`], whose reason would
+/// mislead.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(240);
+
 /// Describes the `bramble` executable that this node is running.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -79,7 +83,9 @@ pub struct Program {
 pub(crate) struct Channels {
     pub(crate) order: watch::Receiver<Option<UpdateOrder>>,
     pub(crate) notice: watch::Receiver<LeaderNotice>,
-    pub(crate) is_leader_too_old: watch::Receiver<bool>,
+    pub(crate) is_leader_outdated: watch::Receiver<bool>,
+    /// Whether the bramble has no other node, which could lead.
+    pub(crate) is_only_node: bool,
     pub(crate) report: watch::Receiver<Report>,
     pub(crate) controller_warning: watch::Receiver<Option<Warning>>,
     pub(crate) doctor: Doctor,
@@ -110,6 +116,8 @@ struct Inner {
     needs_restart: AtomicBool,
     /// Whether the running version has passed its trial period, or never needed one.
     has_passed_trial: AtomicBool,
+    /// Whether the running version was installed over one that is too old, and has never passed its trial.
+    replaces_too_old: bool,
     /// The connection to the privileged installer for system updates, or `None` on a virtual Pi.
     installer: Option<Exchange>,
     /// Whether the system update that the leader requested has been written to the SD card and will be tried at the
@@ -125,8 +133,12 @@ impl Updates {
     /// Creates the updater for the node whose directory is `state`. `root` is the machine's file system root, or `None`
     /// if several nodes share the machine. Cancelling `shutdown` must stop the node.
     pub fn new(state: &Path, root: Option<&Path>, program: Program, shutdown: CancellationToken) -> Self {
+        let store = VersionStore::new(state, program.key.clone());
         Self(Arc::new(Inner {
-            store: VersionStore::new(state, program.key.clone()),
+            // A version that lost its record may have run for months, so the old one could not read the data.
+            replaces_too_old: program.fallback.is_some_and(Version::is_too_old)
+                && !store.has_lost_record(program.version),
+            store,
             has_passed_trial: AtomicBool::new(program.fallback.is_none()),
             program,
             shutdown,
@@ -141,6 +153,23 @@ impl Updates {
     /// Returns whether the node stopped so that another version can start.
     pub fn needs_restart(&self) -> bool {
         self.0.needs_restart.load(SeqCst)
+    }
+
+    /// Returns whether the node stopped to leave a system that has failed its trial.
+    pub fn needs_reboot(&self) -> bool {
+        self.needs_restart() && self.system_skips_release()
+    }
+
+    /// Returns whether an update is on trial, and would roll back to a version that is too old. That version could not
+    /// read what a controller writes, so the node must not run one. The trial passes only under a leader that keeps the
+    /// node offline, which shows that the rest of the bramble has been updated.
+    pub fn skips_release(&self) -> bool {
+        (self.0.replaces_too_old && !self.0.has_passed_trial.load(SeqCst)) || self.system_skips_release()
+    }
+
+    fn system_skips_release(&self) -> bool {
+        self.system_trial()
+            .is_some_and(|trial| trial.program.is_too_old())
     }
 
     /// Returns the key that this node uses to verify updates.
@@ -211,6 +240,7 @@ impl Updates {
                 .chain(rollback)
                 .min()
                 .map(|version| version.to_string()),
+            skips_release: self.skips_release(),
             system: system.map(|system| SystemFacts {
                 version: system.version.to_string(),
                 architecture: system.architecture.name().to_owned(),
@@ -232,7 +262,7 @@ impl Updates {
             () = stop.cancelled() => {}
             () = self.follow_orders(&channels, &bulk, &gateway) => {}
             () = self.run_trial(&channels) => {}
-            () = self.fail_trial_if_leader_is_too_old(&channels) => {}
+            () = self.refuse_skipped_release(&channels) => {}
         }
     }
 
@@ -267,23 +297,29 @@ impl Updates {
         pending().await
     }
 
-    /// Ends the trial early if this node finds no leader that it can follow. Never returns.
-    async fn fail_trial_if_leader_is_too_old(&self, channels: &Channels) {
-        let mut is_too_old = channels.is_leader_too_old.clone();
-        while is_too_old.wait_for(|is_too_old| *is_too_old).await.is_ok() {
-            // A former leader that has just been switched on may not know yet that it was replaced.
-            sleep(MIN_CONTACT_TIME).await;
-            if *is_too_old.borrow() {
-                break;
-            }
-        }
-        if *is_too_old.borrow() {
+    /// Rolls back an update that [skips a release](Self::skips_release), unless a current leader responds. Never
+    /// returns.
+    async fn refuse_skipped_release(&self, channels: &Channels) {
+        let (mut notice, mut is_outdated) = (channels.notice.clone(), channels.is_leader_outdated.clone());
+        let limit = if channels.is_only_node {
+            Duration::ZERO
+        } else {
+            LEADER_TIMEOUT
+        };
+        let is_refused = self.skips_release()
+            && tokio::select! {
+                response = timeout(limit, notice.changed()) => response.is_err(),
+                Ok(()) = is_outdated.changed() => true,
+            };
+        if is_refused {
             let problem = message!(
-                "updates.trial-leader-too-old",
-                "cannot work with the leader's version; install Bramble {version} on all Pis first",
+                "updates.trial-skips-release",
+                "skips a release; install Bramble {version} on all Pis first",
                 version = OLDEST_PEER
             );
             self.fail_trial(problem).await;
+            // A system is rolled back by the reboot alone.
+            self.request_restart();
         }
         pending().await
     }
@@ -305,12 +341,13 @@ impl Updates {
             if let Err(error) = self.pass_trial().await {
                 warn!(%error, "failed to record that this version passed its trial period");
             }
-            let UpdateStatus {
-                previous_version: before,
-                system,
-                ..
-            } = self.status();
-            channels.set_status(|status| (status.previous_version, status.system) = (before, system));
+            let now = self.status();
+            channels.set_status(|status| {
+                *status = UpdateStatus {
+                    report: status.report.take(),
+                    ..now
+                };
+            });
         }
     }
 
@@ -359,16 +396,32 @@ mod tests {
         }
     }
 
-    #[test]
-    fn previous_version_is_reported_only_while_an_update_is_on_trial() {
+    fn on_trial(state: &Path, fallback: Version) -> Updates {
         let program = Program {
-            version: Version::parse_or_zero("0.6.0"),
-            fallback: Some(Version::parse_or_zero("0.5.0")),
+            version: Version::current(),
+            fallback: Some(fallback),
             key: UpdateKey::read(Path::new("/nowhere")),
         };
-        let updates = Updates::new(Path::new("/nowhere"), None, program, CancellationToken::new());
-        assert_eq!(updates.status().previous_version.as_deref(), Some("0.5.0"));
-        updates.0.has_passed_trial.store(true, SeqCst);
-        assert_eq!(updates.status().previous_version, None);
+        Updates::new(state, None, program, CancellationToken::new())
+    }
+
+    #[test]
+    fn previous_version_is_reported_only_while_an_update_is_on_trial() {
+        for (fallback, skips_release) in [(OLDEST_PEER, false), (Version([0, 0, 1]), true)] {
+            let updates = on_trial(Path::new("/nowhere"), fallback);
+            assert_eq!(updates.status().previous_version, Some(fallback.to_string()));
+            assert_eq!(updates.status().skips_release, skips_release);
+            updates.0.has_passed_trial.store(true, SeqCst);
+            assert_eq!(updates.status(), UpdateStatus::default());
+        }
+    }
+
+    #[test]
+    fn trial_that_repeats_because_of_a_damaged_record_skips_no_release() {
+        let state = tempfile::tempdir().unwrap();
+        let folder = state.path().join(format!("program/{}", Version::current()));
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("trial"), "damaged").unwrap();
+        assert!(!on_trial(state.path(), Version([0, 0, 1])).skips_release());
     }
 }

@@ -57,7 +57,7 @@ const MAX_STARTS: u32 = 3;
 /// The saved progress of an installed version's trial period.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Trial {
-    /// The sequence number of the update order that installed the version.
+    /// The sequence number of the update order that installed the version, or 0 if the record was lost.
     update: u64,
     /// The number of starts during the trial.
     #[serde(default)]
@@ -231,6 +231,11 @@ impl VersionStore {
     pub(super) fn problem(&self, version: Version, update: u64) -> Option<Message> {
         let trial = self.trials().remove(&version)?;
         trial.problem.filter(|_| trial.update == update)
+    }
+
+    /// Returns whether the trial of `version` has restarted because its record was damaged.
+    pub(super) fn has_lost_record(&self, version: Version) -> bool {
+        self.trials().get(&version).is_some_and(|trial| trial.update == 0)
     }
 
     /// Returns the path of a stored update file.

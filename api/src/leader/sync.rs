@@ -392,7 +392,8 @@ pub struct Orders {
     /// The first-visit code, which is needed to set the first admin password. Every node displays the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_visit_code: Option<String>,
-    /// A text that the node shows on its screen instead of the code.
+    /// A text that the node shows on its screen instead of the code. It is set exactly if the node is too old for the
+    /// leader, and an update that skips a release needs it to pass its trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub screen_message: Option<String>,
     /// Whether a user has ever changed anything in this bramble.

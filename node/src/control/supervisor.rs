@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use agent::{Members, OwnController};
+use agent::{Members, OwnController, updates::Updates};
 use anyhow::{Context, Result};
 use api::{Generation, NodeId, nodes::sensors::Warning, settings::file::Settings};
 use axum::{Extension, Router};
@@ -154,11 +154,12 @@ impl ControllerSupervisor {
         self.warning.subscribe()
     }
 
-    /// Starts and stops the controller as required, until `stop` is cancelled.
-    pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
+    /// Starts and stops the controller as required, until `stop` is cancelled. Its files stay untouched while an update
+    /// [skips a release](Updates::skips_release).
+    pub(crate) async fn run(mut self, updates: Updates, stop: CancellationToken) -> Result<()> {
         while !stop.is_cancelled() {
             let mut pause = POLL_INTERVAL;
-            if self.is_wanted() {
+            if self.is_wanted() && !updates.skips_release() {
                 match self.run_controller(&stop).await {
                     Ok(()) => {
                         self.config.founding = None;

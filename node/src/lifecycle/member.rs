@@ -101,7 +101,7 @@ impl Node {
             stop.clone(),
         );
         spawn_infallible(&mut tasks, saver);
-        tasks.spawn(supervisor.run(stop.clone()));
+        tasks.spawn(supervisor.run(self.updates.clone(), stop.clone()));
 
         let power = power::wait_for_order(
             agent.leader_notice(),

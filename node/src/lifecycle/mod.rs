@@ -81,7 +81,9 @@ async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<Exi
     outcome.map(|power| match power {
         Some(action) => ExitReason::Power(action),
         // A request to stop takes precedence over starting another version.
-        None if updates.needs_restart() && !stop_requested.is_cancelled() => ExitReason::VersionChange,
+        None if stop_requested.is_cancelled() => ExitReason::Requested,
+        None if updates.needs_reboot() => ExitReason::Power(PowerAction::Reboot),
+        None if updates.needs_restart() => ExitReason::VersionChange,
         None => ExitReason::Requested,
     })
 }

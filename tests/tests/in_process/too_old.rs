@@ -1,9 +1,7 @@
 //! Pis that are too old for their bramble, and the reverse. Their programs only claim an old version, so
 //! `extended/versions` repeats these cases with a released one.
 
-use std::fs;
-
-use api::updates::Version;
+use api::{release::OLDEST_PEER, updates::Version};
 use fixtures::update::UpdateFile;
 use serde_json::Value;
 use tests::{
@@ -96,45 +94,52 @@ fn too_old_pi_reboots_into_a_system_update() {
 }
 
 #[test]
-fn single_pi_is_updated_from_any_version() {
-    let mut nodes = Nodes::new(1, KEY);
+fn single_pi_refuses_an_update_that_skips_a_release_without_running_its_controller() {
+    for is_system in [false, true] {
+        let mut nodes = Nodes::new(1, KEY);
+        nodes.give_slots(0, Firmware::ObeysTryboot);
+        nodes.set_version(0, TOO_OLD);
+        nodes.power_on(0);
+        nodes.first_visit(0);
+        deploy_and_wait(&mut nodes, &env(1));
+
+        if is_system {
+            upload(&mut nodes, &UpdateFile::system("99.0.0", "arm64", "the new root"));
+        } else {
+            upload_current_version(&mut nodes);
+        }
+
+        let count = |nodes: &Nodes, text: &str| nodes.log(0).matches(text).count();
+        nodes.wait("the rollback", |nodes| {
+            (count(nodes, " starts name=") == 3 && nodes.invoke(0, "env")).then_some(())
+        });
+        assert_eq!(count(&nodes, "started the controller"), 2);
+        let advice = format!("install Bramble {OLDEST_PEER} on all Pis first");
+        nodes.wait("the advice", |nodes| {
+            let status = nodes.request(0, "GET", "/api/v1/updates", &Value::Null).json();
+            (status["phase"] == "stopped" && status["sentences"].to_string().contains(&advice)).then_some(())
+        });
+    }
+}
+
+#[test]
+fn new_pi_joins_only_once_the_leader_is_no_longer_too_old() {
+    let mut nodes = Nodes::new(2, KEY);
     nodes.set_version(0, TOO_OLD);
     nodes.power_on(0);
     nodes.first_visit(0);
     deploy_and_wait(&mut nodes, &env(1));
-
-    upload_current_version(&mut nodes);
-
-    nodes.wait("the new version", |nodes| {
-        let is_current = *nodes.up(0).first()?.get("version")? == Version::current().to_string();
-        (is_current && nodes.invoke(0, "env")).then_some(())
-    });
-    let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
-    assert!(!activity.contains("unreachable"), "{activity}");
-}
-
-#[test]
-fn update_rolls_back_if_the_leader_is_too_old() {
-    let mut nodes = start(Nodes::new(2, KEY));
-    upload(&mut nodes, &UpdateFile::new("99.0.0", "#!/bin/sh\n"));
-    nodes.wait("the trial", |nodes| {
-        nodes.log(1).contains("version=99.0.0").then_some(())
-    });
-    nodes.unplug(1);
-    return_too_old(&mut nodes, 0);
-    nodes.wait_for_up(0, 1);
 
     nodes.power_on(1);
 
     nodes.wait("the message", |nodes| {
         nodes
             .screen(1)
-            .contains("runs Bramble 0.0.1, which is too old for this Pi")
+            .contains("the bramble is too old for this node")
             .then_some(())
     });
-    nodes.wait("the rollback", |nodes| {
-        let trial = fs::read_to_string(nodes.folder(1).join("program/99.0.0/trial")).ok()?;
-        trial.contains("on all Pis first").then_some(())
-    });
-    nodes.wait_for_up(0, 1);
+    nodes.unplug(0);
+    nodes.set_version(0, &OLDEST_PEER.to_string());
+    nodes.power_on(0);
+    nodes.wait_for_up(0, 2);
 }

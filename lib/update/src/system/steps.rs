@@ -3,7 +3,7 @@
 //! The power may fail after any step, so no step writes to the slot that boots by default. The other slot becomes the
 //! default only in the step that commits a healthy system.
 
-use api::{message, updates::Version};
+use api::{message, release::OLDEST_PEER, updates::Version};
 
 use super::{Attempt, Install, Phase, Request, Slot};
 
@@ -73,7 +73,20 @@ pub(super) fn plan(card: &Card, event: Event) -> Vec<Step> {
         Vec::from_iter(attempt.map(|attempt| Step::Record(attempt.in_phase(to))))
     };
     match (event, card.is_on_trial()) {
-        (Event::Boot, true) => advance(Phase::Trying, Phase::Started),
+        (Event::Boot, true) => match attempt {
+            // The node may end this trial with a reboot, and the old installer cannot know why. So the reason is
+            // recorded in advance, and a commit deletes it.
+            Some(attempt) if attempt.install.program.is_too_old() => {
+                vec![Step::Record(attempt.failed(message!(
+                    "updates.system-skips-release",
+                    "system {version} skips a release and did not pass its trial; unless the leader is already \
+                     up to date, install Bramble {previous} on all Pis first",
+                    version = attempt.install.version,
+                    previous = OLDEST_PEER
+                )))]
+            }
+            _ => advance(Phase::Trying, Phase::Started),
+        },
         (Event::Timeout, true) => advance(Phase::Started, Phase::TimedOut),
         (Event::Request(Request::Commit), true) => vec![Step::SetDefault(card.running), Step::DeleteRecord],
         (Event::Boot, false) => Vec::from_iter(attempt.and_then(|attempt| conclude(card, attempt))),

@@ -1,17 +1,17 @@
 //! Updates Pis from a release that is too old to share a bramble with this one. That release's program installs the
 //! update and launches it.
 
-use std::fs;
+use std::{fs, thread::sleep, time::Duration};
 
 use api::{release::OLDEST_PEER, updates::Version};
 use fixtures::update::{PUBLIC_KEY, UpdateFile};
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::{
     demo::{program, wait_for},
     table::{KEY, Pi, Table},
 };
 
-use super::{get, too_old, wait_until_served, wait_until_served_everywhere};
+use super::{deploy_through_each_pi, get, leader, too_old, wait_until_served, wait_until_served_everywhere};
 
 /// Starts a bramble on the old release, with a replica of `env` on every Pi. The first Pi leads.
 fn old_bramble(count: usize) -> Table {
@@ -26,14 +26,14 @@ fn old_bramble(count: usize) -> Table {
             pi.first_visit();
         }
     }
-    let leader = &table.pis[0];
+    let first = &table.pis[0];
     wait_for("all Pis to join", || {
-        leader.nodes().iter().filter(|node| node["phase"] == "up").count() == count
+        first.nodes().iter().filter(|node| node["phase"] == "up").count() == count
     });
     let labels = json!({"com.openfaas.scale.min": count.to_string()});
     let function = json!({"service": "env", "image": "bramble/env:latest", "labels": labels});
     assert_eq!(
-        leader.admin().post_json("/system/functions", &function).status,
+        first.admin().post_json("/system/functions", &function).status,
         202
     );
     wait_until_served_everywhere(&table, "env");
@@ -98,24 +98,44 @@ fn pi_that_was_off_for_two_releases_is_told_so_and_installs_the_update() {
 }
 
 #[test]
-fn single_pi_is_updated_directly() {
-    let mut table = old_bramble(1);
+fn update_that_skips_a_release_rolls_back_and_names_the_one_to_install_first() {
+    for count in [1, 3] {
+        let table = old_bramble(count);
+        leader(&table);
 
-    upload_current_version(&table.pis[0]);
+        upload_current_version(&table.pis[0]);
 
-    assert_updated(&mut table);
+        let status = wait_for("the update to stop", || {
+            let response = table.pis[0].admin().try_send("GET", "/api/v1/updates", "")?;
+            let status: Value = (response.status == 200).then(|| response.json())?;
+            (status["phase"] == "stopped").then_some(status)
+        });
+        let advice = format!("install Bramble {OLDEST_PEER} on all Pis first");
+        assert!(status["sentences"].to_string().contains(&advice), "{status}");
+        leader(&table);
+        deploy_through_each_pi(&table, "after");
+    }
 }
 
 #[test]
-fn update_of_several_pis_rolls_back_and_names_the_release_to_install_first() {
-    let table = old_bramble(2);
+fn new_package_is_elected_only_by_pis_that_have_it_too() {
+    let mut table = old_bramble(3);
+    let first = leader(&table);
+    let (old, off) = ((first + 1) % 3, (first + 2) % 3);
+    table.pis.iter_mut().for_each(Pi::shut_down);
+    table.pis[first].program = program();
+    table.pis[first].power_on();
+    table.pis[old].power_on();
+    sleep(Duration::from_secs(10));
+    table.pis[off].power_on();
+    assert_ne!(leader(&table), first);
 
-    upload_current_version(&table.pis[0]);
+    table.pis.iter_mut().for_each(Pi::shut_down);
+    for pi in &mut table.pis {
+        pi.program = program();
+    }
+    table.power_on();
 
-    let status = wait_for("the update to stop", || {
-        Some(get(&table.pis[0], "/api/v1/updates")).filter(|status| status["phase"] == "stopped")
-    });
-    let advice = format!("install Bramble {OLDEST_PEER} on all Pis first");
-    assert!(status["sentences"].to_string().contains(&advice), "{status}");
-    wait_until_served(&table.pis[1], "env");
+    leader(&table);
+    deploy_through_each_pi(&table, "after");
 }

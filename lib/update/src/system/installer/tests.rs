@@ -60,7 +60,7 @@ impl Pi {
         let request = Request::Install(Install {
             update: 7,
             version: Version::parse_or_zero(version),
-            program: Version::parse_or_zero("0.7.1"),
+            program: Version::current(),
             file: path,
         });
         self.send(&request).attempt.unwrap()
@@ -111,7 +111,7 @@ fn update_goes_to_the_inactive_slot_and_becomes_default_on_commit() {
     let status = pi.reboot(true);
     let trial = Trial {
         version: Version::parse_or_zero("0.8.0"),
-        program: Version::parse_or_zero("0.7.1"),
+        program: Version::current(),
     };
     assert_eq!(
         (status.version, status.trial),

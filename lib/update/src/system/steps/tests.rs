@@ -24,7 +24,7 @@ fn request(version: &str) -> Event {
     Event::Request(Request::Install(Install {
         update: 7,
         version: Version::parse_or_zero(version),
-        program: Version::parse_or_zero("0.7.0"),
+        program: Version::current(),
         file: "update".into(),
     }))
 }
@@ -174,6 +174,28 @@ fn power_cut_during_the_trial_boot_is_reported_as_power_loss() {
     let mut pi = on_trial();
     pi.boot(true).unwrap();
     assert!(pi.problem().unwrap().contains("lost power"));
+}
+
+#[test]
+fn rollback_of_a_system_that_skips_a_release_names_the_one_to_install_first() {
+    for passes in [false, true] {
+        let mut pi = Pi::new(Slot::A, None);
+        pi.handle(request("0.8.0")).unwrap();
+        pi.card.attempt.as_mut().unwrap().install.program = Version([0, 0, 1]);
+        pi.handle(Event::Request(Request::Try)).unwrap();
+        pi.boot(true).unwrap();
+        if passes {
+            pi.handle(Event::Request(Request::Commit)).unwrap();
+        }
+
+        pi.boot(true).unwrap();
+
+        let advice = format!("install Bramble {OLDEST_PEER} on all Pis first");
+        assert_eq!(
+            pi.problem().map(|text| text.ends_with(&advice)),
+            (!passes).then_some(true)
+        );
+    }
 }
 
 #[test]
