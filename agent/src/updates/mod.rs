@@ -407,7 +407,7 @@ mod tests {
 
     #[test]
     fn previous_version_is_reported_only_while_an_update_is_on_trial() {
-        for (fallback, skips_release) in [(OLDEST_PEER, false), (Version([0, 0, 1]), true)] {
+        for (fallback, skips_release) in [(OLDEST_PEER, false), (Version::default(), true)] {
             let updates = on_trial(Path::new("/nowhere"), fallback);
             assert_eq!(updates.status().previous_version, Some(fallback.to_string()));
             assert_eq!(updates.status().skips_release, skips_release);
@@ -422,6 +422,6 @@ mod tests {
         let folder = state.path().join(format!("program/{}", Version::current()));
         std::fs::create_dir_all(&folder).unwrap();
         std::fs::write(folder.join("trial"), "damaged").unwrap();
-        assert!(!on_trial(state.path(), Version([0, 0, 1])).skips_release());
+        assert!(!on_trial(state.path(), Version::default()).skips_release());
     }
 }

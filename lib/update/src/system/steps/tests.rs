@@ -181,7 +181,7 @@ fn rollback_of_a_system_that_skips_a_release_names_the_one_to_install_first() {
     for passes in [false, true] {
         let mut pi = Pi::new(Slot::A, None);
         pi.handle(request("0.8.0")).unwrap();
-        pi.card.attempt.as_mut().unwrap().install.program = Version([0, 0, 1]);
+        pi.card.attempt.as_mut().unwrap().install.program = Version::default();
         pi.handle(Event::Request(Request::Try)).unwrap();
         pi.boot(true).unwrap();
         if passes {
