@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use transport::{Body, Peer};
 
-use super::{Problems, may_record, payload::Notification};
+use super::{Problems, payload::Notification};
 use crate::{http::NodeRequest, leader::send_to_node};
 
 /// The path that returns a controller's [`OutageStatus`]. A request that contains an [`Outage`] succeeds only on the
@@ -118,12 +118,8 @@ impl Problems {
     /// Records an outage that has ended. Returns `false` if the caller must try again.
     async fn record_outage(&self, outage: Outage, witness: NodeId) -> bool {
         let outage = Box::new(outage);
-        !may_record(&self.bramble)
-            || self
-                .bramble
-                .propose(ProblemAction::RecordOutage { outage, witness })
-                .await
-                .is_ok()
+        let action = ProblemAction::RecordOutage { outage, witness };
+        self.bramble.propose(action).await.is_ok()
     }
 }
 

@@ -9,10 +9,10 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{App, Outline, place::Nodes};
+use super::{App, place::Nodes};
 use crate::nodes::NodePhase;
 
-/// The part of an [`Outline`] that limits access, apart from the addresses of ports.
+/// The part of an [`super::Outline`] that limits access, apart from the addresses of ports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Limits {
@@ -33,7 +33,7 @@ impl Limits {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 

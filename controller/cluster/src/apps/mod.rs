@@ -334,7 +334,7 @@ impl Outline {
         images.filter(|image| built_in(image).is_none())
     }
 
-    fn ports(&self) -> impl Iterator<Item = &Port> {
+    pub(crate) fn ports(&self) -> impl Iterator<Item = &Port> {
         self.services.values().flat_map(|service| &service.ports)
     }
 }

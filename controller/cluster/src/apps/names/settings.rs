@@ -33,10 +33,6 @@ impl Apps {
         &self.extra_names
     }
 
-    pub(in crate::apps) fn has_name_settings(&self) -> bool {
-        !self.extra_names.is_empty() || self.iter().any(|(_, app)| !app.names.is_empty())
-    }
-
     /// Checks that no app other than `name` has the extra name `host`.
     fn check_name_is_free(&self, name: &str, host: &str) -> Result<(), Message> {
         match self

@@ -37,7 +37,7 @@ fn class() -> World {
     let task = save(r#"greet,"annotations":{"bramble.task":"true"}"#, "start");
     let world = bramble().pi(1).lesson(&["ada", "ben"]).does(task);
     let task = world.state.task(&name("greet")).unwrap();
-    let (mut actions, _) = tasks::plan::hand_out(&world.state, "class", task, false, false).unwrap();
+    let (mut actions, _) = tasks::plan::hand_out(&world.state, "class", task).unwrap();
     world.does(actions.remove(0))
 }
 

@@ -145,7 +145,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         }
     }
     found.add_topics(state, memory, spec);
-    found.add_events(state, spec);
+    found.add_events(spec);
     if found.by.is_empty() && found.problems.is_empty() {
         return None;
     }
@@ -203,7 +203,7 @@ fn joined(parts: Vec<Message>) -> Option<Message> {
 }
 
 impl Findings {
-    fn add_events(&mut self, state: &State, spec: &FunctionSpec) {
+    fn add_events(&mut self, spec: &FunctionSpec) {
         if spec.has_dormant_events() {
             self.by
                 .push(message!("triggers.by-dormant-events", "the bramble's events"));

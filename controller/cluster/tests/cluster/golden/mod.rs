@@ -54,6 +54,7 @@ fn matches_golden<T: Versioned + PartialEq + std::fmt::Debug>(name: &str, value:
 }
 
 /// Checks that the stored `name`, whose items have other names than a backup gives them now, has the effect of `restore`.
+#[expect(clippy::disallowed_methods, reason = "the test reads a golden file")]
 fn restores_like_golden(name: &str, restore: cluster::Command) {
     let path = format!("{}/tests/golden/{name}.json", env!("CARGO_MANIFEST_DIR"));
     let stored = api::encoding::versioned::decode(&std::fs::read(path).unwrap()).unwrap();
