@@ -12,6 +12,7 @@ use crate::{
     access::namespaces::Namespace,
     apps::{AppChange, Outline, update::Update},
     backup::Item,
+    functions::Function,
     lessons::{Lesson, Pupil},
     protection::ProtectionAction,
     settings::SavedSetting,
@@ -108,9 +109,7 @@ impl State {
             .iter()
             .flat_map(|(_, app)| app.outlines())
             .chain(earlier);
-        self.functions
-            .values()
-            .any(|function| is_new_spec(&function.spec))
+        self.functions.values().any(|function| is_new_function(function))
             || self
                 .namespaces
                 .values()
@@ -130,6 +129,12 @@ fn is_new_item(item: &Item) -> bool {
         Item::Namespace { namespace, .. } => is_new_namespace(namespace),
         _ => false,
     }
+}
+
+fn is_new_function(function: &Function) -> bool {
+    let fallback = function.fallback.iter().map(|fallback| &fallback.spec);
+    let mut older = function.older.values().chain(fallback);
+    is_new_spec(&function.spec) || older.any(|spec| is_new_spec(spec))
 }
 
 fn is_new_spec(spec: &FunctionSpec) -> bool {

@@ -21,4 +21,10 @@ fn the_limit_on_an_image_is_stored() {
     let mut state = State::default();
     state.apply(command).into_result().unwrap();
     assert!(state.has_new_data());
+
+    let mut updated = serde_json::to_value(&state).unwrap();
+    let function = &mut updated["functions"]["bell.openfaas-fn"];
+    function["older"]["1"] = function["spec"].clone();
+    function["spec"]["registry_only"] = false.into();
+    assert!(serde_json::from_value::<State>(updated).unwrap().has_new_data());
 }
