@@ -24,7 +24,7 @@ pub const EXTENSION: &str = ".bramble";
 /// The first bytes of a backup in the `age` encryption format. The rest of the line holds scrypt's salt and cost.
 pub const AGE_MAGIC: &str = "age-encryption.org/v1\n-> scrypt ";
 
-/// The media type that a node requests for a backup. If the backup has apps, the response's `ETag` is its name.
+/// The media type that a node requests for a backup. Only the previous release reads it.
 pub const AGE_TYPE: &str = "application/x-age";
 
 /// The first bytes of a backup that is not in the `age` format. The rest of this line is a checksum of the second line,
@@ -41,7 +41,8 @@ pub const EXCLUDE_HEADER: &str = "x-bramble-exclude";
 /// The header that accompanies an archive of volumes, with their last measured size in bytes.
 pub const SIZE_HEADER: &str = "x-bramble-volume-bytes";
 
-/// The header that carries a node's [`Unavailable`] policy. The leader echoes it, and appends a [`Footer`].
+/// The header that carries a node's [`Unavailable`] policy. The leader echoes it, because the previous release
+/// otherwise expects no [`Footer`].
 pub const UNAVAILABLE_HEADER: &str = "x-bramble-unavailable-apps";
 
 /// The length of a [`Footer`], which has room for the names of all apps.

@@ -38,20 +38,19 @@ pub(super) async fn measure(client: &Client, peer: Peer, name: String, is_leader
         name,
         is_leader,
         round_trip: best.map(|(round_trip, _)| round_trip),
-        ahead_ms: best.and_then(|(_, ahead_ms)| ahead_ms),
+        ahead_ms: best.map(|(_, ahead_ms)| ahead_ms),
     }
 }
 
-/// Returns the round-trip time, and how far this node's clock is ahead of the peer's. The offset is `None` if the
-/// response is unreadable.
-async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> {
+/// Returns the round-trip time, and how far this node's clock is ahead of the peer's.
+async fn sample(client: &Client, peer: Peer) -> Option<(Duration, i64)> {
     let request = Request::get(CLOCK_READING_PATH).body(Body::empty()).ok()?;
     let started = Instant::now();
     let response = client.request(peer, request).await.ok()?;
     let round_trip = started.elapsed();
     let own = ago(round_trip / 2);
-    let reading: Option<ClockReading> = read_value(response.into_body(), MAX_BYTES).await;
-    let ahead_ms = reading.and_then(|reading| own.millis().checked_signed_diff(reading.now.millis()));
+    let reading: ClockReading = read_value(response.into_body(), MAX_BYTES).await?;
+    let ahead_ms = own.millis().checked_signed_diff(reading.now.millis())?;
     Some((round_trip, ahead_ms))
 }
 

@@ -79,7 +79,7 @@ pub(super) fn handover(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Option<Result<
     if let Some(old) = ledger.idle.iter().find(|old| makes_room(old)) {
         return Some(Ok(Cause::Update.of(old)));
     }
-    // The leader drains an old replica that is never idle, unless it is too old to know this reason.
+    // The leader drains an old replica that is never idle.
     let will_go =
         |old: &Entry<'_>| old.is_working() || old.claim == Claim::Leaving && old.residence.holds_memory();
     let is_worthwhile =

@@ -22,8 +22,8 @@ use crate::{
 pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
 
-/// The ALPN name for serial connections. Nodes that do not support it refuse the handshake. The protocol guarantees
-/// that a request was not processed if the connection closes cleanly without a response.
+/// The ALPN name for serial connections. The protocol guarantees that a request was not processed if the connection
+/// closes cleanly without a response.
 pub(crate) const SERIAL: &[u8] = b"bramble-serial/1";
 
 /// The ALPN name of the join protocol.

@@ -31,7 +31,7 @@ use clients::Slot;
 use socket::Key;
 pub(super) use socket::Socket;
 
-/// The path suffix that requests a single tunnel for all clients.
+/// The path suffix that requests a single tunnel for all clients. Only the previous release needs it.
 pub(super) const ALL_CLIENTS: &str = "/all";
 
 /// A client's session expires after this time without traffic.

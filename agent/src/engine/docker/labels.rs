@@ -36,7 +36,7 @@ pub const EGRESS: &str = "bramble.egress";
 pub const RUNTIME: &str = "bramble.runtime";
 
 /// The key of a container that was started as a sandbox. The labels of the replica that runs in it are stored in a
-/// fpartial named after this key.
+/// folder named after this key.
 pub const SANDBOX: &str = "bramble.sandbox";
 /// The sandbox's kind, as JSON. A sandbox without this label is not reused.
 pub const SANDBOX_KIND: &str = "bramble.kind";

@@ -137,17 +137,9 @@ fn from_base64<'de, D: Deserializer<'de>>(input: D) -> Result<Changes, D::Error>
 impl Versioned for RunFiles {
     const NAME: &'static str = "run files";
     const VERSION: u32 = 1;
+    /// The previous release sends the same fields with this version if some files were lost.
     const NEWEST: u32 = 2;
     const EXACT: bool = true;
-
-    /// A part of a run's files has its own version, because it must never be stored over the current files.
-    fn version(&self) -> u32 {
-        if self.lost && !self.changes.is_empty() {
-            Self::NEWEST
-        } else {
-            Self::VERSION
-        }
-    }
 }
 
 /// The response to [`RunFiles`].

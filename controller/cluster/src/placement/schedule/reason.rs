@@ -142,7 +142,7 @@ impl ToMessage for Reason {
             ),
             Self::NoPackages(None) => message!(
                 "placement.packages-unsupported",
-                "it does not support Python packages; update it, or install python3 on it"
+                "it does not support Python packages; install python3 on it"
             ),
             Self::Constraint(constraint) => message!(
                 "placement.constraint-unmet",
