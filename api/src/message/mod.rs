@@ -191,6 +191,20 @@ impl Message {
         &self.text
     }
 
+    /// Whether this message, or one among its arguments, has the id `wanted`.
+    pub fn includes(&self, wanted: &str) -> bool {
+        fn includes(argument: &Argument, wanted: &str) -> bool {
+            match argument {
+                Argument::Text(_) => false,
+                Argument::List(items) => items.iter().any(|item| includes(item, wanted)),
+                Argument::Message(id) => {
+                    id.id == wanted || id.args.values().any(|value| includes(value, wanted))
+                }
+            }
+        }
+        includes(&self.clone().into(), wanted)
+    }
+
     /// Returns the id and the arguments.
     pub fn id(&self) -> Option<&MessageId> {
         self.id.as_ref()

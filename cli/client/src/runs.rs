@@ -111,11 +111,9 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
     if received.has_graphics {
         out.note("Run this program in the portal to see its pictures or simulated pins.");
     }
-    if exit
-        .error
-        .as_ref()
-        .is_some_and(|error| error.text.contains("earlier files"))
-    {
+    let keeps_files =
+        |text: &api::Message| text.includes("files.set-aside") || text.includes("files.replaced");
+    if exit.error.as_ref().is_some_and(|error| keeps_files(&error.text)) {
         out.note(format!(
             "To see the earlier files, run `bramble earlier-files list {}`.",
             display_name(&name)

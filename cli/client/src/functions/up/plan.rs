@@ -134,7 +134,7 @@ pub(super) fn plan(
         }
         // Fail instead of falling back to an image build, because a build would not fix a typo in the Python
         // requirements.
-        Some(Err(reason)) if reason.contains(": invalid requirement `") => {
+        Some(Err(reason)) if reason.includes("packages.requirement-invalid") => {
             return Err(with_name(Failure::usage(reason)));
         }
         // An image would receive all that Git ignores, just because the handler is among it.
@@ -235,7 +235,7 @@ fn as_source(
     files: &Files,
     copied: &[String],
     args: &UpArgs,
-) -> Option<Result<(Source, Data), String>> {
+) -> Option<Result<(Source, Data), api::Message>> {
     // If the user has downloaded the template, do not substitute a built-in template with a different name.
     let is_fetched = stack::source::template(lang).is_some();
     let template = if is_fetched {
@@ -255,12 +255,12 @@ fn as_source(
     let set = image_settings.iter().find(|(_, is_set)| *is_set);
     let omitted = copied.iter().find(|path| source::omits(path));
     Some(match (set, omitted) {
-        (Some((setting, _)), _) => Err(format!("{setting} is set")),
-        (None, Some(path)) => Err(format!("source code cannot contain {path}")),
+        (Some((setting, _)), _) => Err(format!("{setting} is set").into()),
+        (None, Some(path)) => Err(format!("source code cannot contain {path}").into()),
         // Build an image if the function uses a downloaded template and lists packages, because that template can also
         // compile packages and install them from URLs.
         (None, None) => match source::packages(files).filter(|_| is_fetched) {
-            Some(list) => Err(format!("{list} lists packages")),
+            Some(list) => Err(format!("{list} lists packages").into()),
             None => source::collect(runtime, files),
         },
     })

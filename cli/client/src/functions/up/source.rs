@@ -6,6 +6,7 @@ use std::{
 };
 
 use api::{
+    Message,
     functions::source::{Runtime, Source, check_data_name, check_data_size},
     packages::{REQUIREMENTS_FILE, Requirements},
     text,
@@ -23,7 +24,7 @@ const GENERATED_FOLDERS: [&str; 2] = ["__pycache__", "node_modules"];
 ///
 /// # Errors
 /// A sentence fragment that explains why the function needs an image.
-pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data), String> {
+pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data), Message> {
     let mut source = Source {
         runtime,
         files: Default::default(),
@@ -59,7 +60,7 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
             .iter()
             .find(|(name, path)| *name != runtime.handler() && needs_image(&source, name, path))
     {
-        return Err(format!("{name} works only in an image"));
+        return Err(format!("{name} works only in an image").into());
     }
     let mut lists = files.clone();
     if let Some(text) = source.requirements() {
@@ -67,7 +68,7 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
         lists.remove(REQUIREMENTS_FILE);
     }
     if let Some(list) = packages(&lists) {
-        return Err(format!("{list} lists packages"));
+        return Err(format!("{list} lists packages").into());
     }
     source.check().map_err(|error| error.to_string())?;
     Ok((source, data))
