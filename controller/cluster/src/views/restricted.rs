@@ -12,7 +12,7 @@ use crate::{
     lessons,
     state::{
         State,
-        activity::{Event, Kind},
+        activity::{Event, Kind, kind_of_note},
         command::Actor,
     },
 };
@@ -134,7 +134,13 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
             None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
             None if has_private_class && may_name_pupil(stored) => Audience::Staff,
             // These concern only the Pis, and never name a function, an image or an app.
-            None if matches!(stored.kind, Kind::Node | Kind::Problem | Kind::Update) => Audience::Everyone,
+            None if matches!(
+                kind_of_note(&stored.text),
+                Kind::Node | Kind::Problem | Kind::Update
+            ) =>
+            {
+                Audience::Everyone
+            }
             None => Audience::Unlimited,
         };
         // Whoever changed a secret may see that.
@@ -151,17 +157,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
 
 /// Whether `event` might name a pupil. This errs on the side of privacy, because a pupil may have left their class.
 fn may_name_pupil(event: &Event) -> bool {
-    let is_impersonal = matches!(
-        event.kind,
-        Kind::App
-            | Kind::AppRemoved
-            | Kind::Backup
-            | Kind::Image
-            | Kind::Node
-            | Kind::Problem
-            | Kind::Setting
-            | Kind::Update
-    );
+    let is_impersonal = kind_of_note(&event.text) != Kind::Other;
     !event.names.is_empty() || (event.node.is_none() && !is_impersonal)
 }
 
