@@ -10,7 +10,7 @@ use api::{Message, updates::Version};
 use crate::{
     State,
     merges::leftovers::has_pupil_settings,
-    state::activity::{Event, Kind, kind_of_note},
+    state::activity::{Event, Kind, kind_of_note, quotes, words},
 };
 
 /// The wordings of events about a function. Those that quote an error come first, because an error can hold any text.
@@ -33,6 +33,9 @@ const OF_FUNCTIONS: &[(&str, Kind)] = &[
 ];
 
 const RECOVERED: &str = "Calls to * are succeeding again.";
+
+/// The words after which 0.10 looked for a pupil's name.
+const BEFORE_NAME: [&str; 6] = ["namespace", "user", "for", "of", "by", "from"];
 
 /// The words between a pupil's name and the title of their class.
 const JOINED: &str = " joined the lesson ";
@@ -80,9 +83,21 @@ pub(super) fn derive(state: &mut State) {
             let name = names.find(|name| !name.is_empty()).map(str::to_owned);
             event.names.extend(name);
         }
-        event.add_quoted_names(state);
+        let quoted = match event.text.id() {
+            Some(_) => quotes(&event.text),
+            None => quotes_by_wording(&event.text),
+        };
+        event.add_quoted_names(state, &quoted);
     }
     state.activity = activity;
+}
+
+/// Like [`quotes`], for an event without an id. Errors and lists follow a colon.
+fn quotes_by_wording(text: &str) -> String {
+    let pairs = words(text).zip(words(text).skip(1));
+    let named = pairs.filter(|(before, _)| BEFORE_NAME.iter().any(|word| word.eq_ignore_ascii_case(before)));
+    let after_colon = text.split_once(": ").map(|(_, rest)| rest);
+    Vec::from_iter(named.map(|(_, name)| name).chain(after_colon)).join(" ")
 }
 
 /// Whether a note in the log reports that a function has recovered, although the note has lost its id.
@@ -188,9 +203,9 @@ mod tests {
     use super::*;
     use crate::testing::bramble;
 
-    /// Returns the kind and the names of an event without an id, in a bramble with the pupil `zoe`.
+    /// Returns the kind and the names of an event without an id, in a bramble with the pupils `zoe` and `was`.
     fn derived(function: Option<&str>, text: &str) -> (Kind, String) {
-        let mut state = bramble().lesson(&["zoe"]).build();
+        let mut state = bramble().lesson(&["zoe", "was"]).build();
         let stored =
             json!({"time": Timestamp::default(), "actor": "bramble", "function": function, "text": text});
         state.activity = [Arc::new(serde_json::from_value(stored).unwrap())].into();
@@ -217,6 +232,8 @@ mod tests {
             ("The namespace lab was created.", Kind::NamespaceCreated, "lab"),
             ("The namespace zoe was changed.", Kind::Namespace, "zoe"),
             ("The secret lab/key was removed.", Kind::SecretRemoved, "lab"),
+            ("A backup was restored: zoe, lab.", Kind::Other, "zoe"),
+            ("The files of zoe are damaged.", Kind::Other, "zoe"),
             ("The link for the projector no longer works.", Kind::Other, ""),
         ] {
             assert_eq!(derived(None, text), (kind, name.to_owned()), "{text}");
@@ -231,7 +248,11 @@ mod tests {
             ("env.lab was removed.", Kind::FunctionRemoved, ""),
             ("env.lab waits: nobody holds it.", Kind::FunctionWaiting, ""),
             ("Replica r1 is ready on pi.", Kind::Function, ""),
-            ("Replica r1 fails on pi: it was removed.", Kind::ReplicaFailed, ""),
+            (
+                "Replica r1 fails on pi: it was removed.",
+                Kind::ReplicaFailed,
+                "was",
+            ),
             (
                 "Calls to env.lab are succeeding again.",
                 Kind::FunctionRecovered,

@@ -194,7 +194,11 @@ impl Change<'_> {
             title = problem.details.title
         );
         self.emit_for_problem(EventKind::ProblemEnded, &problem, &text);
-        self.record(Kind::Problem, About::new(problem.function, problem.node), text);
+        // Erasing a pupil ends their functions' problems, which must not bring the name back.
+        let namespace = problem.function.as_ref().map(api::FunctionName::namespace);
+        if namespace.is_none_or(|name| self.state.namespace(name).is_some()) {
+            self.record(Kind::Problem, About::new(problem.function, problem.node), text);
+        }
     }
 
     fn emit_for_problem(&mut self, kind: EventKind, problem: &Problem, text: &str) {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use crate::migrate::events::is_recovery_without_id;
 use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
-pub(crate) use subjects::{About, kind_of_note};
+pub(crate) use subjects::{About, kind_of_note, quotes, words};
 
 /// The maximum number of stored events. This covers several days on a quiet bramble, and typically takes about 130 KB
 /// in a snapshot.
@@ -59,6 +59,7 @@ impl Change<'_> {
     /// An event that names a user, a namespace or a pupil must say so in `about`, or it outlives a pupil who is erased.
     pub(crate) fn record(&mut self, kind: Kind, about: About, message: Message) {
         debug_assert!(about.name.is_some() || !subjects::needs_name(kind), "{kind:?}");
+        let quoted = quotes(&message);
         let text = stored(message);
         let is_repeat = |event: &Event| event.text == text && self.is_recent(event);
         if *self.actor == Actor::Bramble && self.state.activity().rev().take(16).any(is_repeat) {
@@ -73,7 +74,7 @@ impl Change<'_> {
             names: about.name.into_iter().collect(),
             text,
         };
-        event.add_quoted_names(self.state);
+        event.add_quoted_names(self.state, &quoted);
         let activity = &mut self.state.activity;
         while activity.len() >= MAX_EVENTS {
             activity.pop_front();

@@ -1,14 +1,23 @@
-use api::{Message, SessionId, Timestamp, encoding::versioned};
+use api::{
+    Message, SessionId, Timestamp,
+    encoding::versioned,
+    functions::source::{Runtime, Source},
+    nodes::sensors::Severity,
+};
 use serde_json::Value;
 
 use super::*;
 use crate::{
-    AccessAction, BackupAction, FunctionAction, LessonAction, NodeAction, State,
+    AccessAction, BackupAction, FunctionAction, LessonAction, MergeAction, NodeAction, ProblemAction, State,
+    TaskAction,
     access::{namespaces::Namespace, tokens::Token, users::User},
     functions::secrets::SecretName,
+    merges::Merge,
+    problems::Problem,
     sealed::Sealed,
     state::{activity::Event, command::Expect},
-    testing::{World, bramble, name, pi},
+    tasks::Delivery,
+    testing::{World, bramble, name, pi, spec},
 };
 
 /// Records every kind of event that can name `pupil`.
@@ -43,6 +52,16 @@ fn busy(world: World, pupil: &str) -> World {
         .namespace(pupil, namespace)
         .does(NodeAction::note_about(&name("env"), error))
         .does(BackupAction::note(format!("{game} is damaged."), None, false))
+        .does(BackupAction::note(
+            format!("Namensraum {pupil} fehlt."),
+            None,
+            false,
+        ))
+        .does(ProblemAction::RecordProblems {
+            began: vec![problem(pupil, &format!("kein Eintrag: {pupil}"))],
+            ended: Vec::new(),
+        })
+        .does(resolve(pupil))
         .does(FunctionAction::RemoveFunction { name: name(&game) })
         .user(pupil, Role::Deployer, Some(pupil))
         .does(AccessAction::SaveUser {
@@ -62,6 +81,24 @@ fn busy(world: World, pupil: &str) -> World {
         .does(AccessAction::RemoveUser {
             name: pupil.to_owned(),
         })
+}
+
+fn problem(key: &str, title: &str) -> Problem {
+    let texts = [title.into(), Message::default(), Message::default()];
+    Problem::new(key, Severity::Warning, "/ui", texts)
+}
+
+fn resolve(key: &str) -> ProblemAction {
+    ProblemAction::RecordProblems {
+        began: Vec::new(),
+        ended: vec![key.to_owned()],
+    }
+}
+
+/// Whether any field of any event contains `text`.
+fn is_in_activity(world: &World, text: &str) -> bool {
+    let mut events = world.state.activity();
+    events.any(|event| serde_json::to_string(event).unwrap().contains(text))
 }
 
 fn class(pupils: &[&str]) -> World {
@@ -137,6 +174,67 @@ fn renaming_a_pupil_erases_their_old_name_whatever_its_wording() {
     };
     let erased = erased(class(&["zoe", "ben"]), rename);
     assert_eq!(erased, ["zoe joined the lesson class."]);
+}
+
+#[test]
+fn merging_a_pupil_erases_their_events() {
+    let world = class(&["zoe", "ben"]).deployed("dice.zoe");
+    let merge = Merge::plan(&world.state, "zoe", "ben", |_, _| {
+        Ok::<_, ()>(Sealed(String::new()))
+    })
+    .unwrap();
+    let code = "class".to_owned();
+    let world = world.does(MergeAction::MergePupil { code, merge });
+    assert!(!is_in_activity(&world, "zoe"));
+    assert!(is_in_activity(&world, "game.ben"));
+}
+
+#[test]
+fn removing_a_pupil_erases_the_events_about_their_tasks() {
+    let deploy = |function: &str, code: &str| FunctionAction::DeploySource {
+        spec: spec(&format!(r#"{function},"image":"bramble/python""#)),
+        source: Arc::new(Source {
+            runtime: Runtime::Python,
+            files: [("handler.py".to_owned(), code.to_owned())].into(),
+        }),
+        expect: Expect::Any,
+    };
+    let delivery = Delivery {
+        task: name("greet"),
+        pupils: vec!["zoe".to_owned()],
+    };
+    let world = (bramble().nodes(1).lesson(&["zoe"]))
+        .does(deploy(
+            r#"greet,"annotations":{"bramble.task":"true"}"#,
+            "starter",
+        ))
+        .does(deploy("greet.zoe", "hers"))
+        .does(TaskAction::HandOutTask {
+            code: "class".to_owned(),
+            delivery: delivery.clone(),
+            quota: None,
+        })
+        .does(TaskAction::RenameAndDeliver {
+            renames: vec![(name("greet.zoe"), name("greet-2.zoe"))],
+            deliveries: vec![delivery],
+        });
+    assert!(is_in_activity(&world, "tasks.program-renamed"));
+
+    let world = world.does(remove("zoe"));
+    assert!(!is_in_activity(&world, "zoe"));
+    assert!(is_in_activity(&world, "tasks.handed-out"));
+}
+
+#[test]
+fn a_problem_that_ends_after_its_pupil_was_erased_is_not_recorded() {
+    let began = vec![Problem {
+        function: Some(name("dice.zoe")),
+        ..problem("failing", "dice.zoe is failing")
+    }];
+    let ended = Vec::new();
+    let world = class(&["zoe"]).does(ProblemAction::RecordProblems { began, ended });
+    let world = world.does(remove("zoe")).does(resolve("failing"));
+    assert!(!is_in_activity(&world, "zoe"));
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! Says whom and what an event concerns, so that nothing depends on its wording.
 
-use api::{FunctionName, Message, NodeId, ids::DEFAULT_NAMESPACE};
+use api::{FunctionName, Message, NodeId, ids::DEFAULT_NAMESPACE, message::Argument};
 
 use super::{Event, Kind};
-use crate::state::{State, command::Actor};
+use crate::{
+    merges::leftovers::has_pupil_settings,
+    state::{State, command::Actor},
+};
 
 /// The subjects of an event that is being recorded.
 #[derive(Default)]
@@ -81,20 +84,51 @@ impl Event {
             || matches!(&self.actor, Actor::User(user) if user == name)
     }
 
-    /// Adds the namespaces of the functions and secrets that the text quotes, as `function.namespace` or
-    /// `namespace/secret`. An error or a note can quote any of them.
-    pub(crate) fn add_quoted_names(&mut self, state: &State) {
+    /// Adds the names that an error or a note happens to contain: the namespace of any `function.namespace` or
+    /// `namespace/secret` in the text, and any pupil whose name is a word in `quoted`.
+    pub(crate) fn add_quoted_names(&mut self, state: &State, quoted: &str) {
+        let mut names = Vec::new();
+        for word in words(&self.text) {
+            names.extend(word.split('/').filter_map(|part| Some(part.split_once('.')?.1)));
+            names.extend(word.split_once('/').map(|(namespace, _)| namespace));
+        }
+        let quoted = quoted.to_lowercase();
+        // A pupil who joins may be called the same as a pupil in another class.
+        if self.kind != Kind::ClassJoined {
+            names.extend(words(&quoted).filter(|word| {
+                let namespace = state.namespaces.get(*word);
+                namespace.is_some_and(|found| found.pupil.is_some() || has_pupil_settings(found))
+            }));
+        }
         let own = self.function.as_ref().map(FunctionName::namespace);
-        let is_part = |letter: char| letter.is_alphanumeric() || "-_./".contains(letter);
-        for word in self.text.as_str().split(|letter| !is_part(letter)) {
-            let word = word.trim_end_matches('.');
-            let of_functions = word.split('/').filter_map(|part| Some(part.split_once('.')?.1));
-            let of_secret = word.split_once('/').map(|(namespace, _)| namespace);
-            for name in of_functions.chain(of_secret) {
-                if Some(name) != own && name != DEFAULT_NAMESPACE && state.namespaces.contains_key(name) {
-                    self.names.insert(name.to_owned());
-                }
+        for name in names {
+            if Some(name) != own && name != DEFAULT_NAMESPACE && state.namespaces.contains_key(name) {
+                self.names.insert(name.to_owned());
             }
         }
     }
+}
+
+/// Splits `text` into words. The name of a function or a secret is one word.
+pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_./".contains(letter));
+    words
+        .map(|word| word.trim_end_matches('.'))
+        .filter(|word| !word.is_empty())
+}
+
+/// Returns what `message` holds apart from Bramble's own wording: its arguments, or all of it if it has no id.
+pub(crate) fn quotes(message: &Message) -> String {
+    fn join<'a>(arguments: impl Iterator<Item = &'a Argument>) -> String {
+        Vec::from_iter(arguments.map(text_of)).join(" ")
+    }
+    fn text_of(argument: &Argument) -> String {
+        match argument {
+            Argument::Text(text) => text.clone(),
+            Argument::List(items) => join(items.iter()),
+            Argument::Message(id) => join(id.args.values()),
+        }
+    }
+    let id = message.id();
+    id.map_or_else(|| message.to_string(), |id| join(id.args.values()))
 }
