@@ -28,8 +28,8 @@ const PIS: usize = 3;
 const PUPILS: usize = 30;
 const TIMEOUT: Duration = Duration::from_secs(240);
 
-/// The least that the class wrote with e162c446.
-const EARLIER_MIB: f64 = 32.0;
+/// The most that the class should write.
+const BUDGET_MIB: f64 = 8.0;
 
 /// The quiet time after which the class's writes are counted. It is long enough to include a postponed refill.
 const REFILL_SECONDS: u32 = 16;
@@ -56,9 +56,9 @@ pub(crate) fn run() {
     );
     table::ratio(
         "A class on slow cards: written",
-        &format!("{mib:.1} MiB (e162c446: {EARLIER_MIB} MiB)"),
-        mib / EARLIER_MIB,
-        Aim::AtMost(0.25),
+        &format!("{mib:.1} MiB (budget: {BUDGET_MIB} MiB)"),
+        mib / BUDGET_MIB,
+        Aim::AtMost(1.0),
     );
     let recovery = slow.recover_from_power_cut();
     table::duration(

@@ -35,7 +35,7 @@ pub(crate) fn empty() {
         has_app: false,
         popularity: Popularity::Equal,
         seconds: options::seconds(30),
-        // No slower than e162c446: 54 ms and 190 ms, where `docker run` took 440 ms.
+        // 54 ms and 190 ms, on a machine where `docker run` takes 440 ms.
         aims: [0.123, 0.432],
     });
 }
