@@ -30,7 +30,7 @@ body:
     id: version
     attributes:
       label: Version and installation
-      placeholder: 0.11.0, from bramble-arm64.img.xz
+      placeholder: 1.2.3, from bramble-arm64.img.xz
     validations:
       required: true
   - type: textarea

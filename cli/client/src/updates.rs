@@ -37,8 +37,8 @@ const SYSTEM_UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   bramble update                                    show node versions and update progress
-  bramble update bramble-0.11.0.update              install this version on all nodes
-  bramble update bramble-0.11.0-arm64-system.update  replace the whole system on SD cards
+  bramble update bramble-VERSION.update             install this version on all nodes
+  bramble update bramble-VERSION-arm64-system.update  replace the whole system on SD cards
   bramble update https://example.org/bramble.update
   bramble update --address https://example.org/bramble.update
   bramble update --fetch                            check that address for a newer version

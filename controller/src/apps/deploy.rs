@@ -234,7 +234,7 @@ impl Apps {
         if deployment.restored_bytes.is_none() {
             self.inherit_projects(name, &mut deployment.definition);
         } else {
-            // The backup may be from a release that ignored some of the file's limits.
+            // The saved model may allow more than its file does.
             (deployment.definition, closed) = super::limits::apply(name, deployment.definition).await?;
         }
         let with_ports = |state: &cluster::State| {

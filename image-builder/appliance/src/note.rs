@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_card_gets_both_files_once_and_then_keeps_them_in_place() {
+    fn a_card_gets_both_files_once_and_then_keeps_them_in_place() {
         let card = tempfile::tempdir().unwrap();
         let [status, report] = [STATUS, REPORT].map(|file| card.path().join(file.name));
         let places =

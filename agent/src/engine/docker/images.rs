@@ -192,7 +192,7 @@ impl Images {
                 };
                 return self.ensure_pinned(docker, &wanted, progress).await;
             }
-            // The function was deployed before images were resolved to digests.
+            // The function's image has not been resolved to a digest.
             (None, None) if inspect(docker, image).await?.is_some() => {}
             (None, None) => {
                 let best = platforms.first().map(ToString::to_string).unwrap_or_default();

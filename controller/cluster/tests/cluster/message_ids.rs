@@ -61,10 +61,10 @@ fn golden(name: &str) -> Value {
         .1
 }
 
-/// Each golden state is the result of applying commands, so this test also shows that commands without message ids have
-/// the same effect as before ids were introduced.
+/// Each golden state is the result of applying commands, so this test also shows that message ids do not change
+/// a command's effect.
 #[test]
-fn older_states_without_message_ids_are_read_unchanged() {
+fn states_without_message_ids_are_read_unchanged() {
     let earlier = files("golden-without-ids");
     assert!(!earlier.is_empty());
     for (name, stored) in earlier {

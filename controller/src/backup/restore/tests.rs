@@ -4,8 +4,7 @@ use serde_json::Value;
 use super::*;
 use crate::backup::file::tests::key;
 
-/// A backup in the format of version 0.5. An independent program created it from the format description in the `file`
-/// module.
+/// A backup that an independent program created from the format description in the `file` module.
 const SEALED: &[u8] = include_bytes!("../../../tests/golden/backup-1.bramble");
 
 /// The decrypted content of `SEALED`.
@@ -26,7 +25,7 @@ fn sealed(key: &PassphraseKey, lines: &str) -> File {
 }
 
 #[test]
-fn backup_from_version_0_5_round_trips() {
+fn independently_written_backup_round_trips() {
     let (file, key) = (file(SEALED), key("otter paper violet engine"));
     let read: Vec<Record> = records(&file, &key)
         .unwrap()
@@ -43,7 +42,7 @@ fn backup_from_version_0_5_round_trips() {
 }
 
 #[test]
-fn record_types_added_in_version_0_6_round_trip() {
+fn records_of_the_second_golden_backup_round_trip() {
     let lines = include_str!("../../../tests/golden/backup-2.jsonl");
     let key = key("otter paper violet engine");
     let file = sealed(&key, lines);

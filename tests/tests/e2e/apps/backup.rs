@@ -23,7 +23,7 @@ use super::{Operator, deploy, has_docker, sign_in, start};
 
 pub(super) const PASSPHRASE: &str = "otter paper violet engine";
 
-/// A backup made by Bramble 0.7. It holds the [`NOTES`] app, with a file `note` that contains `hello`.
+/// A backup that holds the [`NOTES`] app, with a file `note` that contains `hello`.
 const EXAMPLE: &str = "../controller/tests/golden/backup-3.bramble";
 
 /// A Compose file with a built-in image, which contains the host's programs and does not need to be pushed.
@@ -92,7 +92,7 @@ fn in_terminal(folder: &Path, line: &str) {
 }
 
 #[test]
-fn backup_from_version_0_7_can_be_restored() {
+fn golden_backup_can_be_restored() {
     let Some(bramble) = start(1) else { return };
     if std::env::var_os("UPDATE_GOLDEN").is_some() && !Path::new(EXAMPLE).exists() {
         deploy(&bramble, "notes", NOTES, 0);

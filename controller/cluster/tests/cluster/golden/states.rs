@@ -123,7 +123,7 @@ fn a_state_with_the_sleep_setting_matches_its_golden_file() {
     assert_reads_version_1(include_str!("../../golden/state-sleep.json"), &state);
 }
 
-/// Asserts that `written` decodes to `state`. `written` is in format version 1, as stored by Bramble 0.2 and 0.3.
+/// Asserts that `written` decodes to `state`. `written` is in format version 1.
 fn assert_reads_version_1(written: &str, state: &State) {
     assert!(written.ends_with("\"v\": 1\n}\n"), "{written}");
     let read = decode::<State>(written.as_bytes()).unwrap();

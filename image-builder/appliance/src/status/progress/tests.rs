@@ -170,7 +170,7 @@ fn a_missing_driver_is_not_blamed_on_the_cable() {
 }
 
 #[test]
-fn the_file_of_an_earlier_release_is_replaced_once() {
+fn a_file_without_the_stages_is_replaced_once() {
     let mut card = Card::new();
     card.text = "Bramble on a Pi (pi-7f2a)\n\nThe portal is ready.\n".to_owned();
     assert_eq!(card.boot(SUCCESS), [4, 5, 6, 6]);
