@@ -18,6 +18,7 @@
 //! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
 //! | `problems` | the list of problems, and notifications |
 //! | `helpers`, `mirror` | calls and MQTT messages that functions send; the files that every controller stores |
+//! | `migrate` | converting stored data that is encrypted |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
 //! | `http` | routing, guards, errors and OpenAPI |
 //!
@@ -41,6 +42,7 @@ mod jobs;
 mod kv;
 mod leader;
 mod lessons;
+mod migrate;
 mod mirror;
 mod names;
 mod nodes;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Generation, Message, ToMessage,
-    apps::{Definition, MAX_PROJECT_BYTES, Model, Project, Protocol, PullPolicy},
+    apps::{Definition, MAX_PROJECT_BYTES, Model, Project, PullPolicy},
     ids::{IdError, is_dns_label},
     message,
     v1::{self, Verdict},
@@ -235,12 +235,12 @@ impl Apps {
             self.inherit_projects(name, &mut deployment.definition);
         } else {
             // The saved model may allow more than its file does.
-            (deployment.definition, closed) = super::limits::apply(name, deployment.definition).await?;
+            (deployment.definition, closed) = crate::migrate::limit(name, deployment.definition).await?;
         }
         let with_ports = |state: &cluster::State| {
             let mut outline = Outline::of(&deployment.definition.model);
             outline.limits.closed = closed.iter().cloned().map(Into::into).collect();
-            let notes = release_configured_ports(state, &mut outline);
+            let notes = ports::release_configured(state, &mut outline);
             ports::reclaim(state, name, &mut outline, &deployment.ports);
             ports::assign(state, name, &mut outline);
             (outline, notes)
@@ -394,29 +394,6 @@ impl Apps {
         }
         Ok(images)
     }
-}
-
-/// Marks an app's ports for automatic assignment if they clash with the port for public functions or a node-to-node
-/// port. Returns a note for each such port. The Compose reader has already done the same for Bramble's fixed ports.
-pub(super) fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
-    let node_ports = state.nodes().values().map(|node| node.facts.address.port());
-    let configured: BTreeSet<_> = node_ports.chain(state.gateway().public_port).collect();
-    let mut notes = Vec::new();
-    for port in outline
-        .services
-        .values_mut()
-        .flat_map(|service| &mut service.ports)
-    {
-        if port.protocol == Protocol::Tcp && configured.contains(&port.published) {
-            notes.push(message!(
-                "apps.port-reassigned",
-                "Bramble itself uses port {port}, so the app gets another one.",
-                port = port.published
-            ));
-            port.published = 0;
-        }
-    }
-    notes
 }
 
 /// Checks that the app can run on the node that holds its volumes, and that the user did not request a different node

@@ -7,7 +7,6 @@ mod copies;
 mod deploy;
 mod exclusions;
 mod http;
-mod limits;
 mod logs;
 mod names;
 mod orders;
@@ -21,7 +20,6 @@ use std::time::Duration;
 use api::{
     NodeId, ToMessage,
     apps::{Definition, sync::SYNC_PATH},
-    encoding::versioned::{decode, encode},
 };
 use axum::body::{Body, to_bytes};
 use cluster::{
@@ -36,6 +34,7 @@ use crate::{
     access::{Permits, auth::Auth},
     http::{ApiError, NodeRoute, Route, bind, provides},
     leader::{Bramble, LeaderTask, Vault, VaultError, run_while_leading},
+    migrate::AppLimiter,
 };
 pub(crate) use backup::SavedApp;
 
@@ -51,7 +50,7 @@ pub(crate) struct Apps {
     bulk: Client,
     log_streams: Permits,
     sessions: Permits,
-    checked: limits::Checked,
+    limiter: AppLimiter,
 }
 
 provides!(Apps { bramble: Bramble });
@@ -65,7 +64,7 @@ impl Apps {
             bulk: bulk.clone(),
             log_streams: Permits::new(logs::MAX_STREAMS),
             sessions: Permits::new(access::MAX_SESSIONS),
-            checked: limits::Checked::default(),
+            limiter: AppLimiter::default(),
         }
     }
 
@@ -107,8 +106,7 @@ impl Apps {
     }
 
     fn seal(&self, name: &str, definition: &Definition) -> Result<Sealed, VaultError> {
-        self.vault
-            .seal_for(&self.bramble.state(), &purpose(name), &encode(definition))
+        self.vault.seal_app(&self.bramble.state(), name, definition)
     }
 
     fn open(&self, state: &State, name: &str, app: &App) -> Result<Definition, VaultError> {
@@ -116,7 +114,7 @@ impl Apps {
     }
 
     fn unseal(&self, state: &State, name: &str, definition: &Sealed) -> Result<Definition, VaultError> {
-        decode(&self.vault.open_for(state, &purpose(name), definition)?).map_err(|_| VaultError::Sealed)
+        self.vault.open_app(state, name, definition)
     }
 
     /// Sends a request to a node, and returns the body of a successful response.
@@ -156,12 +154,6 @@ impl Apps {
             [name.as_str().into(), reason.message()],
         )))
     }
-}
-
-/// Returns the encryption context that ties an encrypted app definition to the app `name`. The context contains a
-/// space, so it can never equal a secret's name.
-fn purpose(name: &str) -> String {
-    format!("app {name}")
 }
 
 fn find<'a>(state: &'a State, name: &str) -> Result<&'a App, ApiError> {

@@ -46,7 +46,7 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
             break;
         }
     }
-    Box::pin(apps.limit_all()).await;
+    Box::pin(apps.limiter.run(&apps.bramble, &apps.vault)).await;
     // Confirm leadership first, because a deposed leader could tell a node to run an app that has since moved.
     if !bramble.raft.is_latest().await {
         return Err(unavailable);

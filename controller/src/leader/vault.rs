@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use api::{
     Message, NodeId, ToMessage,
+    apps::Definition,
+    encoding::versioned,
     functions::secrets::{KeyResponse, SecretBytes},
     message,
 };
@@ -187,6 +189,27 @@ impl Vault {
         sealed: &Sealed,
     ) -> Result<Zeroizing<Vec<u8>>, VaultError> {
         open(&*self.key(state)?, sealed, purpose)
+    }
+
+    /// Encrypts the definition of the app `name`. The purpose contains a space, so it can never equal a secret's name.
+    pub(crate) fn seal_app(
+        &self,
+        state: &State,
+        name: &str,
+        definition: &Definition,
+    ) -> Result<Sealed, VaultError> {
+        self.seal_for(state, &format!("app {name}"), &versioned::encode(definition))
+    }
+
+    /// Decrypts a definition of the app `name`.
+    pub(crate) fn open_app(
+        &self,
+        state: &State,
+        name: &str,
+        sealed: &Sealed,
+    ) -> Result<Definition, VaultError> {
+        versioned::decode(&self.open_for(state, &format!("app {name}"), sealed)?)
+            .map_err(|_| VaultError::Sealed)
     }
 
     fn key(&self, state: &State) -> Result<Arc<LessSafeKey>, VaultError> {

@@ -19,6 +19,29 @@ use crate::state::State;
 /// connections.
 const AUTOMATIC_PORTS: RangeInclusive<u16> = 30000..=32767;
 
+/// Marks an app's ports for automatic assignment if they clash with the port for public functions or a node-to-node
+/// port. Returns a note for each such port. The Compose reader has already done the same for Bramble's fixed ports.
+pub fn release_configured(state: &State, outline: &mut Outline) -> Vec<Message> {
+    let node_ports = state.nodes().values().map(|node| node.facts.address.port());
+    let configured: BTreeSet<_> = node_ports.chain(state.gateway().public_port).collect();
+    let mut notes = Vec::new();
+    for port in outline
+        .services
+        .values_mut()
+        .flat_map(|service| &mut service.ports)
+    {
+        if port.protocol == Protocol::Tcp && configured.contains(&port.published) {
+            notes.push(message!(
+                "apps.port-reassigned",
+                "Bramble itself uses port {port}, so the app gets another one.",
+                port = port.published
+            ));
+            port.published = 0;
+        }
+    }
+    notes
+}
+
 /// Checks that `port` is available to the app `name`. The error states what is using the port.
 fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
     let Port {

@@ -1,4 +1,5 @@
-//! Takes away the access that an app was stored with although its Compose file rules it out.
+//! Takes away the access that a release before 0.11 gave an app although its Compose file rules it out. An app's
+//! definition is encrypted, so this cannot be done when the state is loaded.
 //!
 //! A rollback or an earlier copy can bring such an app back at any time, so the leader checks each version of each app
 //! before it sends orders for it.
@@ -11,14 +12,17 @@ use cluster::{
     apps::{App, AppChange, Outline, ports, update::plan::check_idle},
 };
 
-use super::{Apps, deploy::release_configured_ports};
-use crate::http::ApiError;
+use crate::{
+    http::ApiError,
+    leader::{Bramble, Vault},
+};
 
-/// The version of each app that is known to keep to its file.
-pub(super) type Checked = Arc<tokio::sync::Mutex<BTreeMap<String, u64>>>;
+/// Remembers the version of each app that is known to keep to its file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AppLimiter(Arc<tokio::sync::Mutex<BTreeMap<String, u64>>>);
 
 /// Runs [`compose::apply_limits`] on a blocking thread, because a large project takes a while on a Pi.
-pub(super) async fn apply(
+pub(crate) async fn limit(
     name: &str,
     mut definition: Definition,
 ) -> Result<(Definition, Vec<Message>), ApiError> {
@@ -32,25 +36,25 @@ pub(super) async fn apply(
         .map_err(|error| ApiError::unavailable(error.to_string()))
 }
 
-impl Apps {
+impl AppLimiter {
     /// Limits the apps that have not been checked yet. One that is being moved or updated is left for a later call.
-    pub(super) async fn limit_all(&self) {
-        let mut checked = self.checked.lock().await;
+    pub(crate) async fn run(&self, bramble: &Bramble, vault: &Vault) {
+        let mut checked = self.0.lock().await;
         let unchecked = {
-            let state = self.bramble.state();
+            let state = bramble.state();
             checked.retain(|name, version| state.apps().get(name).is_some_and(|app| app.version == *version));
             let apps = state.apps().iter();
             let apps =
                 apps.filter(|(name, app)| !checked.contains_key(*name) && check_idle(name, app).is_ok());
             Vec::from_iter(apps.map(|(name, app)| (name.to_owned(), app.clone())))
         };
-        if unchecked.is_empty() || !self.bramble.controllers_are_current() {
+        if unchecked.is_empty() || !bramble.controllers_are_current() {
             return;
         }
         for (name, app) in unchecked {
-            match self.change_to_limit(&name, &app).await {
+            match change_to_limit(bramble, vault, &name, &app).await {
                 Ok(Some(change)) => {
-                    self.bramble
+                    bramble
                         .propose_and_log(AppAction::change(&name, change).into())
                         .await
                 }
@@ -60,27 +64,32 @@ impl Apps {
             }
         }
     }
+}
 
-    /// Returns the change that the app needs, if any.
-    async fn change_to_limit(&self, name: &str, app: &App) -> Result<Option<AppChange>, ApiError> {
-        let definition = self.open(&self.bramble.state(), name, app)?;
-        let (definition, mut closed) = apply(name, definition).await?;
-        let mut outline = Outline::of(&definition.model);
-        let chosen = app.names.port.as_ref();
-        if app.outline.limits.closed_name(chosen).is_none() {
-            closed.extend(outline.limits.closed_name(chosen));
-        }
-        if closed.is_empty() {
-            return Ok(None);
-        }
-        outline.limits.closed = closed.into_iter().map(Into::into).collect();
-        let state = self.bramble.state();
-        release_configured_ports(&state, &mut outline);
-        ports::assign(&state, name, &mut outline);
-        Ok(Some(AppChange::Limit {
-            version: app.version,
-            definition: self.seal(name, &definition)?,
-            outline: Box::new(outline),
-        }))
+/// Returns the change that the app needs, if any.
+async fn change_to_limit(
+    bramble: &Bramble,
+    vault: &Vault,
+    name: &str,
+    app: &App,
+) -> Result<Option<AppChange>, ApiError> {
+    let definition = vault.open_app(&bramble.state(), name, &app.definition)?;
+    let (definition, mut closed) = limit(name, definition).await?;
+    let mut outline = Outline::of(&definition.model);
+    let chosen = app.names.port.as_ref();
+    if app.outline.limits.closed_name(chosen).is_none() {
+        closed.extend(outline.limits.closed_name(chosen));
     }
+    if closed.is_empty() {
+        return Ok(None);
+    }
+    outline.limits.closed = closed.into_iter().map(Into::into).collect();
+    let state = bramble.state();
+    ports::release_configured(&state, &mut outline);
+    ports::assign(&state, name, &mut outline);
+    Ok(Some(AppChange::Limit {
+        version: app.version,
+        definition: vault.seal_app(&state, name, &definition)?,
+        outline: Box::new(outline),
+    }))
 }
