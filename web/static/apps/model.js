@@ -20,7 +20,7 @@ import { t } from "../texts.js";
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby, standby_warning?: Reason,
  *   losses?: { count: number, files: string[] }, last_images?: Record<string, string>, network?: Network,
- *   names?: { port: WebPort | null, extra: string[] }, urls?: string[],
+ *   names: { port: WebPort | null, extra: string[] }, urls?: string[],
  *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */
 /**
