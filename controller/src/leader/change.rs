@@ -57,6 +57,10 @@ impl Bramble {
         {
             self.make_way_for(spec).await;
         }
+        let preparations = self.state().before_erasing(&action);
+        for preparation in preparations {
+            self.change_as(user, preparation.into()).await?;
+        }
         self.propose_as(user, action).await
     }
 

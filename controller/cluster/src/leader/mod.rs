@@ -4,6 +4,7 @@ mod action;
 pub mod admission;
 pub mod candidates;
 mod departures;
+mod erasing;
 pub mod failures;
 pub mod history;
 pub mod lights;

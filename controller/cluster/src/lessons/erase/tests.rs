@@ -13,7 +13,7 @@ use crate::{
     access::{namespaces::Namespace, tokens::Token, users::User},
     functions::secrets::SecretName,
     merges::Merge,
-    problems::Problem,
+    problems::{Mute, Problem},
     sealed::Sealed,
     state::{activity::Event, command::Expect},
     tasks::Delivery,
@@ -234,6 +234,29 @@ fn a_problem_that_ends_after_its_pupil_was_erased_is_not_recorded() {
     let ended = Vec::new();
     let world = class(&["zoe"]).does(ProblemAction::RecordProblems { began, ended });
     let world = world.does(remove("zoe")).does(resolve("failing"));
+    assert!(!is_in_activity(&world, "zoe"));
+}
+
+#[test]
+fn a_problem_that_is_always_muted_does_not_outlast_its_pupil() {
+    let mute = |pupil: &str| {
+        let problem = Problem {
+            function: Some(name(&format!("dice.{pupil}"))),
+            ..problem(&format!("failing:dice.{pupil}"), "a function is failing")
+        };
+        let mute = Box::new(Mute {
+            problem,
+            always: true,
+        });
+        ProblemAction::MuteProblem { mute }
+    };
+    let world = class(&["zoe", "ben"]).does(mute("zoe")).does(mute("ben"));
+    let before = world.state.before_erasing(&remove("zoe").into());
+    let world = before.into_iter().fold(world, World::does).does(remove("zoe"));
+    assert_eq!(
+        Vec::from_iter(world.state.problems().muted.keys()),
+        ["failing:dice.ben"]
+    );
     assert!(!is_in_activity(&world, "zoe"));
 }
 
