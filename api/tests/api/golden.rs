@@ -2,7 +2,7 @@
 //! older and newer nodes stay compatible.
 //!
 //! A golden file may gain a field that has a default. Any other change requires a new format version in the file's
-//! envelope. `UPDATE_GOLDEN=1 cargo test -p api` rewrites the files.
+//! envelope. `UPDATE_GOLDEN=1 cargo test -p api` writes a missing file.
 
 mod functions;
 mod nodes;

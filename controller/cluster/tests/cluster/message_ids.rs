@@ -32,12 +32,13 @@ fn without_ids(value: &Value) -> Value {
     }
 }
 
-/// Removes all message ids from a stored value, and the text of its events.
+/// Removes all message ids from a stored value, and the text and kind of its events. Not every kind follows from the text.
 pub(crate) fn without_wording(stored: &Value) -> Value {
     let mut stored = without_ids(stored);
     let events = stored.pointer_mut("/body/activity").and_then(Value::as_array_mut);
     for event in events.into_iter().flatten() {
         assert!(event["text"].take().is_string());
+        event["kind"].take();
     }
     stored
 }

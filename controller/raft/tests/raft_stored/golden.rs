@@ -1,7 +1,7 @@
 //! Compares every stored format and message with a golden file, to check that existing data stays readable.
 //!
 //! A golden file may change only if its format version changes too, or if it gains a field that has a default.
-//! `UPDATE_GOLDEN=1 cargo test -p raft --test raft_stored golden::` rewrites the files.
+//! `UPDATE_GOLDEN=1 cargo test -p raft --test raft_stored golden::` writes a missing file.
 
 use std::collections::BTreeMap;
 

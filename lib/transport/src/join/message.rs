@@ -295,7 +295,7 @@ mod tests {
                 name: "pi-3b-plus-0001".to_owned(),
                 board: "Raspberry Pi 3 Model B Plus Rev 1.3".to_owned(),
                 platforms: vec!["linux/arm64".parse().unwrap()],
-                ..fixtures::facts()
+                ..fixtures::golden_facts()
             },
             serial: Some("10000000abcdef01".to_owned()),
             formerly: Some(BrambleId::from_number(9)),

@@ -1,7 +1,7 @@
 //! Compares the state and every kind of command with golden files, to check that stored data stays readable.
 //!
 //! A golden file may change only if its format version changes too, or if it gains a field that has a default.
-//! `UPDATE_GOLDEN=1 cargo test -p cluster` rewrites the files.
+//! `UPDATE_GOLDEN=1 cargo test -p cluster` writes a missing file.
 
 mod app_rights;
 mod app_updates;
