@@ -281,7 +281,7 @@ fn file_name(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::{encoding::versioned::Versioned as _, functions::source::check_data_name};
+    use api::functions::source::check_data_name;
 
     use super::*;
 
@@ -305,7 +305,7 @@ mod tests {
         let killed = request(&controls, 137).await;
         assert!(killed.killed && !killed.lost && killed.emptied.contains("empty"));
         assert_eq!(Vec::from_iter(killed.changes.keys()), ["full", "old"]);
-        assert_eq!((killed.base, killed.version()), (7, 1));
+        assert_eq!(killed.base, 7);
         for (code, expected) in [
             (0, (false, 3)),
             (1, (false, 3)),
@@ -334,7 +334,7 @@ mod tests {
         for end in [too_large, vec!["failed unreadable"], Vec::new()] {
             let files = request(&[start.as_slice(), end.as_slice()].concat(), 0).await;
             assert_eq!(Vec::from_iter(files.changes.keys()), ["diary"]);
-            assert_eq!((files.lost, files.version()), (true, 2));
+            assert!(files.lost);
         }
     }
 

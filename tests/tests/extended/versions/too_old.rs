@@ -88,7 +88,7 @@ fn pi_that_was_off_for_two_releases_is_told_so_and_installs_the_update() {
     );
     wait_until_served(leader, "env");
     assert_eq!(old.replicas(), 0);
-    for path in ["/function/env", "/async-function/env", "/map/env"] {
+    for path in ["/function/env", "/map/env"] {
         assert!(!old.admin().post(path, "[1]").status.is_success(), "{path}");
     }
 

@@ -154,7 +154,7 @@ fn explicit_value_opens_the_name_of_a_removed_function() {
 }
 
 #[test]
-fn only_a_network_limit_makes_a_removal_wait_for_older_controllers() {
+fn only_a_network_limit_makes_a_removal_wait_for_outdated_controllers() {
     let world = home().does(put("gate", &json!({"bramble.egress": "none"})));
     let lift = put(DOOR, &json!({"bramble.auth": "optional"})).into();
     let needs_update = |action| world.state.retaining_rules(action, || false).is_new();

@@ -365,7 +365,7 @@ fn events_are_dropped_only_for_the_namespace_whose_queue_is_full() {
 }
 
 #[test]
-fn event_trigger_deployed_by_an_older_version_needs_a_redeploy() {
+fn dormant_event_trigger_needs_a_redeploy() {
     let mut spec = spec(&on("alarm", "*"));
     Arc::make_mut(&mut spec).events.clear();
     let state = bramble()
@@ -375,7 +375,6 @@ fn event_trigger_deployed_by_an_older_version_needs_a_redeploy() {
         })
         .deployed("env")
         .build();
-    assert_eq!(api::encoding::versioned::Versioned::version(&state), 1);
     let clock = triggers::Clock {
         now: Timestamp::default(),
         zone: "UTC",

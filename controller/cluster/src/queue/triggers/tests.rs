@@ -180,7 +180,7 @@ fn late_runs_do_not_make_an_interval_schedule_drift() {
 }
 
 #[test]
-fn schedule_ignored_by_an_older_version_needs_a_redeploy() {
+fn dormant_schedule_needs_a_redeploy() {
     for topic in ["", r#""topic":"door","#, r#""topic":"com.openfaas.cron","#] {
         let annotations = format!(r#"{topic}"schedule":"* * * * *""#);
         let stored = stored(&annotations);

@@ -54,7 +54,7 @@ fn route(leader: &Leader) -> Route {
 }
 
 #[test]
-fn bound_port_is_hidden_from_older_nodes_and_from_the_names() {
+fn bound_port_is_hidden_from_outdated_nodes_and_from_the_names() {
     let mut leader = with_open_port();
     leader.does(limit(&leader, publishing(Some("10.0.0.3"))));
     let route = route(&leader);
