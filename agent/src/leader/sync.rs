@@ -262,7 +262,12 @@ impl SyncLoop {
                 publish(&self.outputs.is_leader_outdated, true);
                 self.try_next()
             }
-            Ok(SyncResponse::Orders(orders)) => {
+            Ok(SyncResponse::Orders(mut orders)) => {
+                // An update on trial reports the old version. It must not take that version's empty orders, because its
+                // real ones may have the same generation.
+                if orders.screen_message.is_some() && request.facts.version != self.config.version {
+                    orders.desired = None;
+                }
                 self.synced_with = Some(peer.id);
                 if let Some(all) = request.replicas {
                     self.reported = Some(Reported::new(all));

@@ -1,6 +1,8 @@
 //! Pis that are too old for their bramble, and the reverse. Their programs only claim an old version, so
 //! `extended/versions` repeats these cases with a released one.
 
+use std::time::Duration;
+
 use api::{release::OLDEST_PEER, updates::Version};
 use fixtures::update::UpdateFile;
 use serde_json::Value;
@@ -129,6 +131,8 @@ fn new_pi_joins_only_once_the_leader_is_no_longer_too_old() {
     nodes.power_on(0);
     nodes.first_visit(0);
     deploy_and_wait(&mut nodes, &env(1));
+    // Let the leader announce its role.
+    nodes.advance(Duration::from_secs(2));
 
     nodes.power_on(1);
 

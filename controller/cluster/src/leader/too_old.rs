@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    Generation, Message, NodeId,
+    Message, NodeId,
     leader::sync::{Orders, Routes, SyncRequest},
     message,
     nodes::{
@@ -63,12 +63,6 @@ pub fn orders(
     now: lights::Now,
 ) -> Option<Orders> {
     let usual = orders_now(state, from, request)?;
-    // An update that is on trial still reports the old version. The same process must accept its real orders afterwards,
-    // so these come before all others.
-    let generation = Generation {
-        number: 0,
-        ..usual.generation
-    };
     let is_rerouted = usual.routes.is_some() || usual.route_changes.is_some();
     let progress = request.update.as_ref().zip(usual.update.as_ref());
     let needs_reboot =
@@ -82,8 +76,7 @@ pub fn orders(
         Version::current()
     );
     Some(Orders {
-        generation,
-        desired: (request.generation < Some(generation)).then(BTreeMap::new),
+        desired: usual.desired.is_some().then(BTreeMap::new),
         routes: is_rerouted.then(|| Routes {
             apps: false,
             tokens: BTreeMap::new(),

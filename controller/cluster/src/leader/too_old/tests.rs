@@ -66,6 +66,8 @@ fn too_old_node_is_offline_and_gets_only_the_reason() {
     let orders = scene.orders();
 
     assert_eq!(orders.desired, Some(BTreeMap::new()));
+    // The agent refuses orders that are older than its containers.
+    assert_eq!(Some(orders.generation), scene.world.state.generation(pi(2)));
     let routes = orders.routes.unwrap();
     assert_eq!((routes.functions.len(), routes.nodes.len()), (0, 2));
     for text in [orders.screen_message, orders.first_visit_code] {
@@ -82,6 +84,8 @@ fn process_that_passes_its_trial_gets_its_replicas_and_all_routes() {
     let repeated = scene.orders();
     assert_eq!((repeated.desired, repeated.routes), (None, None));
 
+    // During a trial, the agent takes the routes but not the list of replicas.
+    scene.request.generation = None;
     scene.request.facts.version = Version::current().to_string();
     let state = &scene.world.state;
     let actions = sync::receive(state, &mut scene.memory, pi(2), &scene.request, moment(0)).unwrap();
