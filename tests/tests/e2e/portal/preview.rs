@@ -71,6 +71,7 @@ fn html_preview_supports_styles_scripts_and_forms(visit: &Visit) {
     );
     assert_eq!(browser.field_value("#body"), "anything");
 
+    browser.click("#style-label");
     browser.choose("#style", "Compatible with python3-http");
     browser.wait(
         "the new style",
