@@ -64,6 +64,7 @@ async fn run(builtin_dir: OsString, run_dir: OsString) -> Result<(), Box<dyn Err
             devices: Default::default(),
             source: None,
             egress: None,
+            fallback: None,
             is_update: false,
         });
         engine

@@ -228,6 +228,8 @@ mod tests {
                 source,
                 packages: None,
                 data: files(contents),
+                fallback: None,
+                is_rejected: false,
             };
             SourceFiles::write(&quiz, &response).unwrap();
         }

@@ -101,7 +101,10 @@ impl Kind for SourceFiles {
     type Response = SourceResponse;
 
     fn request(function: FunctionName) -> SourceRequest {
-        SourceRequest { function }
+        SourceRequest {
+            function,
+            version: None,
+        }
     }
 
     fn versions(response: &SourceResponse) -> u64 {
@@ -252,6 +255,8 @@ mod tests {
                 source,
                 packages: None,
                 data: DataFiles::new(),
+                fallback: None,
+                is_rejected: false,
             },
         )
     }

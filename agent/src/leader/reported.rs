@@ -48,6 +48,7 @@ mod tests {
             address: None,
             usage: None,
             source: None,
+            tried: None,
             limit_s: None,
         };
         phases

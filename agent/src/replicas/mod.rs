@@ -441,6 +441,7 @@ impl Replicas {
                     address: tracked.address(),
                     usage: None,
                     source: None,
+                    tried: None,
                     limit_s: tracked.limit_to_report(phase),
                 },
             );

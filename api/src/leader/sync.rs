@@ -31,6 +31,7 @@ use crate::{
     functions::{
         images::{Holdings, ImageFacts},
         sandboxes::Pool,
+        source::{CodeFallback, TriedCode},
         spec::FunctionSpec,
     },
     gateway::GatewaySettings,
@@ -240,6 +241,9 @@ pub struct ReplicaReport {
     /// The source code version that the next call runs, if the function has source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
+    /// The result of the last attempt to load its source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tried: Option<TriedCode>,
     /// The time limit of its calls in seconds. It is sent while the replica is ready, if the deployment has no
     /// `exec_timeout`, and while a call keeps the replica from responding to probes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -471,6 +475,9 @@ pub struct DesiredReplica {
     /// The version of the source code, if any. The code is requested separately (`api::functions::source`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
+    /// The source code that the replica keeps serving if `source` cannot be loaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<CodeFallback>,
     /// The addresses that the replica may connect to, apart from the gateway. `None` allows everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
@@ -561,6 +568,9 @@ pub struct FunctionRoute {
     pub created: Option<Timestamp>,
     /// The ready replicas and their nodes.
     pub ready: BTreeMap<ReplicaId, NodeId>,
+    /// Where calls for the latest version go, while replicas of other versions serve too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latest: Option<LatestRoute>,
     /// The concurrency limit of each ready replica that has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<ReplicaId, u32>,
@@ -576,4 +586,13 @@ pub struct FunctionRoute {
     /// The access policy, if the function is protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Arc<Policy>>,
+}
+
+/// The replicas that have a function's latest code and settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LatestRoute {
+    /// The lowest version of the source code that only these replicas have.
+    pub since: u64,
+    /// The replicas and their nodes, including those whose code cannot be loaded.
+    pub replicas: BTreeMap<ReplicaId, NodeId>,
 }

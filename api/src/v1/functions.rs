@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Event, Pupil, SourceInUse, Trigger};
 use crate::{
-    Message,
+    Message, Reason,
     functions::openfaas::FunctionStatus,
     i18n,
     ids::{NodeId, ReplicaId},
@@ -37,6 +37,9 @@ pub struct Function {
     /// The previous version, if it serves because the latest update does not work. `sentences` gives the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fallback: Option<Fallback>,
+    /// Whether the latest version can start, and which version serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<Trial>,
     /// The replicas and their nodes.
     pub placements: Vec<Placement>,
     /// The reason why each node cannot take another replica. Empty if all replicas can be placed.
@@ -85,6 +88,38 @@ pub struct Fallback {
     pub image: String,
     /// Whether the update has been given up. Otherwise it takes over as soon as it is ready.
     pub is_final: bool,
+}
+
+/// The trial of a function's latest version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Trial {
+    /// The number of the latest version.
+    pub latest: u64,
+    /// The number of the version that serves.
+    pub serving: u64,
+    /// The result so far.
+    pub result: TrialResult,
+    /// Why the latest version cannot start, with the file and line if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Reason>,
+    /// What changed, which version serves and why. Omitted unless the latest version has failed or cannot be placed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<Reason>,
+}
+
+/// The result of a trial.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum TrialResult {
+    /// No replica has tried the version yet, or one is still starting.
+    #[default]
+    Pending,
+    /// No Pi can take the version.
+    Blocked,
+    /// The version has started.
+    Passed,
+    /// The version cannot start, or stopped soon afterwards.
+    Failed,
 }
 
 /// Response to a deployment, if there is anything to report.

@@ -50,6 +50,7 @@ pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::{ActivityKind, Event};
 pub use functions::{
     Deployed, Fallback, Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep,
+    Trial, TrialResult,
 };
 pub use history::{FunctionSample, History, NodeSample};
 pub use images::{Image, PushedImages};

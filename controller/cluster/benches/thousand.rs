@@ -58,6 +58,7 @@ fn report(state: &State, node: u32, now: Duration) -> SyncRequest {
             address: None,
             usage: None,
             source: None,
+            tried: None,
             limit_s: None,
         };
         (id, report)

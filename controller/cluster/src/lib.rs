@@ -82,6 +82,7 @@ pub use backup::BackupAction;
 pub use functions::FunctionAction;
 pub use functions::data::earlier::EarlierFilesAction;
 pub use functions::fallback::FallbackAction;
+pub use functions::versions::VersionAction;
 pub use kv::KvAction;
 pub use leader::LeaderAction;
 pub use leader::memory::LeaderMemory;

@@ -441,6 +441,7 @@ pub(crate) fn report(state: &State, number: u128) -> SyncRequest {
             address: None,
             usage: None,
             source: None,
+            tried: None,
             limit_s: None,
         };
         (id, report)

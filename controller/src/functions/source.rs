@@ -28,6 +28,8 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
         source: found.source.as_ref().clone(),
         packages: lock.map(|(_, lock)| lock.targets.clone()),
         data: found.data_files(),
+        fallback: None,
+        is_rejected: false,
     };
     let is_sent = |path: &str| !state.is_withheld(&query.function, path);
     response.source.files.retain(|path, _| is_sent(path));

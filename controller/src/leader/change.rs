@@ -10,9 +10,13 @@ use api::{
 };
 use cluster::{
     AccessAction, Action, Command, FunctionAction, LessonAction, ProtectionAction, QueueAction, Refusal,
-    State,
+    State, VersionAction,
     access::permissions,
-    functions::{fallback::keep_fallback, images::limit_deployment},
+    functions::{
+        fallback::keep_fallback,
+        images::limit_deployment,
+        versions::{Extras, Origin, changed_function},
+    },
     leader::replaced_files::keep_replaced,
     migrate,
     state::release::outdated_controllers,
@@ -35,7 +39,17 @@ impl Bramble {
     pub(crate) async fn try_change(
         &self,
         user: &str,
+        action: Action,
+    ) -> Result<Result<Revision, Refusal>, ApiError> {
+        self.try_deploy(user, action, None).await
+    }
+
+    /// Like [`Self::try_change`], for a deployment that has `extras`. They need current controllers.
+    pub(crate) async fn try_deploy(
+        &self,
+        user: &str,
         mut action: Action,
+        extras: Option<Extras>,
     ) -> Result<Result<Revision, Refusal>, ApiError> {
         let action = {
             let state = self.state();
@@ -61,7 +75,7 @@ impl Bramble {
         for preparation in preparations {
             self.change_as(user, preparation.into()).await?;
         }
-        self.propose_as(user, action).await
+        self.propose_as(user, action, extras).await
     }
 
     /// Commits the [`migrate::switches`] that are due. The reconciler does so too, but a change may get there first.
@@ -101,15 +115,39 @@ impl Bramble {
 
     /// Like [`Self::change`], for callers that were authorised without an account.
     pub(crate) async fn change_as(&self, name: &str, action: Action) -> Result<Revision, ApiError> {
-        Ok(self.propose_as(name, action).await??)
+        Ok(self.propose_as(name, action, None).await??)
     }
 
-    async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
+    async fn propose_as(
+        &self,
+        name: &str,
+        action: Action,
+        extras: Option<Extras>,
+    ) -> Result<Result<Revision, Refusal>, ApiError> {
         self.turn_on_switches().await?;
         let with_fallback = keep_fallback(&self.state(), &action);
-        let (action, reservation) = self.claims.admit(|| self.state(), action)?;
+        let changed = changed_function(&action).map(|(name, by_run)| (name.clone(), by_run));
+        let changed = changed.filter(|_| extras.is_some() || self.controllers_are_current());
+        let (mut action, reservation) = self.claims.admit(|| self.state(), action)?;
         let before = self.state();
-        let action = with_fallback(keep_replaced(&before, action));
+        let mut extras = extras.unwrap_or_default();
+        if extras.files.is_none() {
+            action = keep_replaced(&before, action);
+        }
+        let action = match changed {
+            Some((name, by_run)) => {
+                if by_run {
+                    extras.origin = Origin::Run;
+                }
+                Action::from(VersionAction::PutVersion {
+                    replaced: self.memory().evidence(&before, &name),
+                    name,
+                    action: Box::new(action),
+                    extras: Box::new(extras),
+                })
+            }
+            None => with_fallback(action),
+        };
         if action.is_new() {
             self.require_current_controllers()?;
         }

@@ -105,6 +105,7 @@ mod tests {
             older_sources: Default::default(),
             older_egress: Default::default(),
             fallback: None,
+            history: Default::default(),
         }
     }
 

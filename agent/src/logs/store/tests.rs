@@ -47,6 +47,7 @@ fn order(store: &mut Store, created: u64, replicas: &[u64], extra: &str) {
         devices: Default::default(),
         source: None,
         egress: None,
+        fallback: None,
         is_update: false,
     };
     let route = FunctionRoute {

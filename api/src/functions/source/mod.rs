@@ -18,8 +18,8 @@ pub use data::{
 pub use journals::{database_files, database_of};
 
 use crate::{
-    Message, ToMessage, encoding::versioned::Versioned, functions::images::built_in, ids::FunctionName,
-    message,
+    Message, Reason, ToMessage, encoding::versioned::Versioned, functions::images::built_in,
+    ids::FunctionName, message,
 };
 
 /// The maximum total size of a function's files, including their names, in bytes.
@@ -231,6 +231,9 @@ pub fn folders(name: &str) -> impl Iterator<Item = &str> {
 pub struct SourceRequest {
     /// The function.
     pub function: FunctionName,
+    /// The function's version, as in the replica's orders. `None` means the newest on the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u64>,
 }
 
 impl Versioned for SourceRequest {
@@ -251,6 +254,32 @@ pub struct SourceResponse {
     /// The data files, which the node fetches from [`DATA_PREFIX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data: DataFiles,
+    /// The code that keeps serving if this cannot be loaded ([`CodeFallback`]).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<Box<SourceResponse>>,
+    /// Whether this code has failed its trial, so that `fallback` serves without another attempt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rejected: bool,
+}
+
+/// The source code that worked before a change of code alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CodeFallback {
+    /// Its version. After a run has written files, this equals the version of the new code.
+    pub version: u64,
+    /// Whether the new code has failed its trial.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rejected: bool,
+}
+
+/// The result of loading source code, without running a script or calling a handler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TriedCode {
+    /// The version of the source code.
+    pub version: u64,
+    /// The file, line and cause, if it could not be loaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<Reason>,
 }
 
 impl Versioned for SourceResponse {

@@ -41,7 +41,13 @@ fn messages_about_functions_match_their_golden_files() {
         secrets: BTreeMap::from([("api-key".to_owned(), secret)]),
     };
     matches_golden("secrets-answer", &secrets);
-    matches_golden("source-request", &SourceRequest { function: name() });
+    matches_golden(
+        "source-request",
+        &SourceRequest {
+            function: name(),
+            version: None,
+        },
+    );
     let text = "def handle(event, context):\n    return 'one'\n".to_owned();
     let source = Source {
         runtime: Runtime::Python,
@@ -52,6 +58,8 @@ fn messages_about_functions_match_their_golden_files() {
         version: 7,
         source,
         packages: None,
+        fallback: None,
+        is_rejected: false,
     };
     matches_golden("source-answer", &response);
     response.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());

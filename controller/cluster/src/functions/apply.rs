@@ -207,8 +207,8 @@ impl Change<'_> {
     pub(crate) fn renewed(&self, function: &Function) -> Function {
         let mut renewed = function.clone();
         renewed.keep_older(function);
-        renewed.retain_older(|version| has_version(self.state, &function.spec.name, version));
         renewed.version = self.revision;
+        renewed.retain_older(|version| has_version(self.state, &function.spec.name, version));
         renewed
     }
 
@@ -218,7 +218,11 @@ impl Change<'_> {
             return;
         };
         let used = |version: u64| has_version(self.state, name, version);
-        if function.older.keys().any(|version| !used(*version)) {
+        if function
+            .older
+            .keys()
+            .any(|version| *version == function.version || !used(*version))
+        {
             let mut function = Arc::clone(function);
             Arc::make_mut(&mut function).retain_older(used);
             self.state.functions.insert(name.clone(), function);

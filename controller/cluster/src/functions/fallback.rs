@@ -21,8 +21,12 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 pub use action::{FallbackAction, keep_fallback};
+pub(crate) use apply::has_worked;
 
-use crate::{functions::Function, state::State};
+use crate::{
+    functions::{Function, source::SourceVersion},
+    state::State,
+};
 
 /// The version that worked before a function's latest update. Its image and source code are in [`Function::older_images`]
 /// and [`Function::older_sources`].
@@ -37,6 +41,12 @@ pub struct Fallback {
     /// Why the update does not work, in the stages [`Stage::NotReady`] and [`Stage::Failed`].
     #[serde(flatten, with = "i18n::reason::or_empty")]
     pub reason: Message,
+    /// Its [number](Function::number), unless only `version` was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
+    /// The last version that proved itself, if this one was replaced during its own trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proven: Option<Box<Fallback>>,
 }
 
 /// The progress of an update that has yet to prove itself.
@@ -66,6 +76,19 @@ impl Function {
     /// Returns the progress of the latest update, until it has proved itself.
     pub fn stage(&self) -> Option<Stage> {
         self.fallback.as_ref().map(|fallback| fallback.stage)
+    }
+
+    /// Returns the fallback, followed by the proven version behind it.
+    pub fn fallbacks(&self) -> impl Iterator<Item = &Fallback> {
+        std::iter::successors(self.fallback.as_ref(), |fallback| fallback.proven.as_deref())
+    }
+
+    /// Returns the fallback's source code, if the update changed only code or files. Both then run in the same replicas.
+    pub fn fallback_code(&self) -> Option<&Arc<SourceVersion>> {
+        let fallback = self.fallback.as_ref()?;
+        self.older_sources
+            .get(&self.version)
+            .filter(|_| fallback.version == self.version)
     }
 
     /// Returns the fallback, if it serves instead of the current version.

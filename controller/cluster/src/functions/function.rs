@@ -14,6 +14,7 @@ use crate::{
         data::earlier::EarlierFiles,
         fallback::Fallback,
         source::{SourceVersion, earlier::EarlierSources},
+        versions::History,
     },
     state::State,
 };
@@ -62,6 +63,9 @@ pub struct Function {
     /// The version that worked before the latest update, until that has proved itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fallback: Option<Fallback>,
+    /// The versions that the function has had.
+    #[serde(default, skip_serializing_if = "History::is_unused")]
+    pub history: History,
 }
 
 impl Function {
@@ -83,6 +87,7 @@ impl Function {
             older_sources: BTreeMap::new(),
             older_egress: BTreeMap::new(),
             fallback: None,
+            history: History::default(),
         }
     }
 
@@ -92,14 +97,18 @@ impl Function {
         self.older.insert(version, Arc::clone(&before.spec));
         self.older_images
             .extend(before.image.clone().map(|image| (version, image)));
+        let source = before.fallback_code().or(before.source.as_ref());
         self.older_sources
-            .extend(before.source.clone().map(|source| (version, source)));
+            .extend(source.map(|source| (version, Arc::clone(source))));
     }
 
     /// Drops the data of older versions that are not `used`, except for the fallback.
     pub(crate) fn retain_older(&mut self, used: impl Fn(u64) -> bool) {
-        let fallback = self.fallback.as_ref().map(|fallback| fallback.version);
-        let is_kept = |version: &u64| used(*version) || fallback == Some(*version);
+        let (current, fallbacks) = (
+            self.version,
+            Vec::from_iter(self.fallbacks().map(|kept| kept.version)),
+        );
+        let is_kept = |version: &u64| (*version != current && used(*version)) || fallbacks.contains(version);
         self.older.retain(|version, _| is_kept(version));
         self.older_images.retain(|version, _| is_kept(version));
         self.older_sources.retain(|version, _| is_kept(version));

@@ -10,6 +10,7 @@ mod mobility;
 pub mod secrets;
 pub mod source;
 mod suspension;
+pub mod versions;
 
 pub use action::FunctionAction;
 pub use function::Function;

@@ -14,6 +14,7 @@ pub mod replaced_files;
 pub mod sync;
 pub mod too_old;
 pub mod totals;
+mod trials;
 pub mod usage;
 
 pub use action::LeaderAction;

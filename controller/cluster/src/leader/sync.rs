@@ -189,6 +189,7 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
                     .unwrap_or_default(),
                 source: function.source_of(replica.version).map(|source| source.version),
                 egress: state.egress_of(function, replica.version),
+                fallback: None,
                 is_update: function.fallback.is_some() && replica.version == function.version,
                 spec,
             };

@@ -9,7 +9,7 @@ use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, EarlierFilesAction, FallbackAction, FunctionAction,
     KvAction, LeaderAction, LessonAction, MergeAction, NodeAction, PackageAction, PlacementAction,
     ProblemAction, ProgressAction, QueueAction, ReplacementAction, ReviewAction, SettingsAction, TaskAction,
-    UpdateAction,
+    UpdateAction, VersionAction,
     protection::ProtectionAction,
     roles::Requirement,
     state::{
@@ -125,6 +125,7 @@ actions! {
     Settings(SettingsAction),
     Task(TaskAction),
     Update(UpdateAction),
+    Version(VersionAction),
 }
 
 impl Action {

@@ -64,6 +64,7 @@ impl Action {
                 ..
             })
             | Self::Backup(BackupAction::TrackRestoration { .. })
+            | Self::Version(_)
             | Self::Lesson(
                 LessonAction::UseDevice { .. }
                 | LessonAction::LockDevices { .. }
@@ -134,7 +135,7 @@ fn is_new_item(item: &Item) -> bool {
 fn is_new_function(function: &Function) -> bool {
     let fallback = function.fallback.iter().map(|fallback| &fallback.spec);
     let mut older = function.older.values().chain(fallback);
-    is_new_spec(&function.spec) || older.any(|spec| is_new_spec(spec))
+    !function.history.is_unused() || is_new_spec(&function.spec) || older.any(|spec| is_new_spec(spec))
 }
 
 fn is_new_spec(spec: &FunctionSpec) -> bool {

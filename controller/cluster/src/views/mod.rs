@@ -121,6 +121,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             ..status(state, memory, name, function)
         },
         version: function.version,
+        trial: None,
         fallback: function.active_fallback().map(|fallback| v1::Fallback {
             version: fallback.version,
             image: fallback.spec.image.clone(),

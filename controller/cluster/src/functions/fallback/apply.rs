@@ -7,7 +7,7 @@ use api::{FunctionName, FunctionSpec, Message, leader::sync::Phase, message};
 use super::{Fallback, Stage};
 use crate::{
     Action,
-    functions::Function,
+    functions::{Function, versions::Evidence},
     state::{
         State,
         activity::{About, Kind},
@@ -19,7 +19,7 @@ use crate::{
 
 /// Whether the current version of `function` is the best one to return to. A version that is asleep or starting is
 /// presumed to work, unless it is itself an update that has never been ready.
-fn has_worked(state: &State, function: &Function) -> bool {
+pub(crate) fn has_worked(state: &State, function: &Function) -> bool {
     let has = |phase| {
         let mut replicas = state.replicas_of(&function.spec.name);
         replicas.any(|(_, replica)| replica.version == function.version && replica.phase == phase)
@@ -53,9 +53,50 @@ impl Change<'_> {
             spec: Arc::clone(&before.spec),
             stage: Stage::Starting,
             reason: Message::default(),
+            number: None,
+            proven: None,
         });
         self.forget_old_versions(name);
         Ok(())
+    }
+
+    /// Puts the version that has replaced `before` on trial. Without `evidence`, `before` counts as working unless it was on
+    /// trial itself.
+    pub(crate) fn begin_trial(&mut self, before: &Function, evidence: Option<Evidence>) {
+        let name = &before.spec.name;
+        let Some(after) = self.state.functions.get_mut(name).map(Arc::make_mut) else {
+            return;
+        };
+        let evidence = evidence.filter(|evidence| evidence.number == before.number());
+        if evidence.map_or(before.fallback.is_none(), |evidence| evidence.works) {
+            let proven = before.fallbacks().last();
+            let proven = proven.filter(|proven| proven.version != before.version);
+            after.keep_older(before);
+            after
+                .older_sources
+                .extend(before.source.clone().map(|source| (before.version, source)));
+            after.fallback = Some(Fallback {
+                version: before.version,
+                spec: Arc::clone(&before.spec),
+                stage: Stage::Starting,
+                reason: Message::default(),
+                number: Some(before.number()),
+                proven: proven.cloned().map(Box::new),
+            });
+        } else if after.stage() == Some(Stage::Failed) {
+            after.retry_update();
+        }
+        self.forget_old_versions(name);
+        self.send_orders_of(name);
+    }
+
+    /// Sends new orders to the nodes of all the function's replicas, whichever version they run.
+    pub(crate) fn send_orders_of(&mut self, name: &FunctionName) {
+        let replicas = self.state.replicas_of(name);
+        let replicas = replicas.filter(|(_, replica)| !replica.is_draining());
+        for node in Vec::from_iter(replicas.map(|(_, replica)| replica.node)) {
+            self.desired_changed(node);
+        }
     }
 
     pub(super) fn judge_update(
