@@ -102,7 +102,8 @@ pub struct Trial {
     /// Why the latest version cannot start, with the file and line if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Reason>,
-    /// What changed, which version serves and why. Omitted unless the latest version has failed or cannot be placed.
+    /// The cause, what changed and which version serves. Omitted unless the previous version serves instead, or the code
+    /// cannot be loaded. It is also one of the function's `sentences`, and its summary's `sentence`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<Reason>,
 }
@@ -139,6 +140,9 @@ pub struct FunctionSummary {
     pub function: FunctionStatus,
     /// The function's status.
     pub status: FunctionPhase,
+    /// Whether the previous version serves, because the latest one cannot start. `status` then describes the previous one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub falls_back: bool,
     /// The status as a human-readable sentence.
     #[serde(flatten, with = "i18n::sentence")]
     #[schemars(!flatten, with = "Message")]
@@ -187,8 +191,8 @@ pub enum FunctionPhase {
     Starting,
     /// No replica is ready, because there is no capacity or the image is not available yet.
     Waiting,
-    /// The function's invocations are failing, or its replicas are failing and none is ready. A function with failing
-    /// invocations may still have ready replicas or be asleep.
+    /// The function's invocations are failing, its code cannot be loaded, or its replicas are failing and none is ready.
+    /// In the first two cases, it may still have ready replicas or be asleep.
     Failing,
     /// The function has no replicas. The next invocation starts one.
     ScaledToZero,

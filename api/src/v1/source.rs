@@ -92,10 +92,13 @@ pub struct NewSource {
 }
 
 /// Response to PUT `…/source`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SourceSaved {
     /// The new version number.
     pub version: u64,
+    /// Why the saved code cannot start yet. Omitted unless no Pi can take it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<Reason>,
 }
 
 /// Response to PUT `…/source` with status 409, when another version has been saved in the meantime.

@@ -87,6 +87,7 @@ fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
             ..FunctionStatus::default()
         },
         status: v1::FunctionPhase::ScaledToZero,
+        falls_back: false,
         sentence,
         ready: 0,
         nodes: Vec::new(),

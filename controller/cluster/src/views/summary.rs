@@ -56,6 +56,7 @@ pub fn function_summaries_where<'a>(
                 ..status(state, memory, name, function)
             },
             status: phase,
+            falls_back: function.active_fallback().is_some(),
             sentence,
             ready: count(ready),
             nodes: own_replicas

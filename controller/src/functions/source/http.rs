@@ -158,7 +158,7 @@ async fn save(
                 .rev()
                 .find(|saved| saved.first_version() <= revision.0);
             let version = saved.map_or(revision.0, |saved| saved.version.min(revision.0));
-            Ok(Json(v1::SourceSaved { version }).into_response())
+            Ok(Json(v1::SourceSaved { version, note: None }).into_response())
         }
         Err(refusal) => {
             let Refusal::SourceChanged { version, by, .. } = &refusal else {
