@@ -40,6 +40,7 @@ impl State {
             revision,
             limits: Limits::Plain,
             keeps_files: false,
+            has_planned_files: false,
         };
         match change.apply_checked(command.action) {
             Ok(()) => {
@@ -70,6 +71,8 @@ pub(crate) struct Change<'a> {
     pub(crate) limits: Limits,
     /// Whether the command is wrapped in [`crate::EarlierFilesAction::KeepReplacedFiles`].
     pub(crate) keeps_files: bool,
+    /// Whether the command changes data files together with the code, and the leader has checked the result.
+    pub(crate) has_planned_files: bool,
 }
 
 /// The size limits for source code and key-value data that apply to a command.

@@ -150,7 +150,7 @@ impl Change<'_> {
         let current = self.state.current_source(name);
         let mut data = current.map(|current| current.data.clone()).unwrap_or_default();
         data.retain(|path, _| !source.files.contains_key(path));
-        if !data.is_empty() {
+        if !data.is_empty() && !self.has_planned_files {
             check_folders(source.files.keys().chain(data.keys())).map_err(Refusal::Quota)?;
         }
         Ok(data)

@@ -43,6 +43,9 @@ pub struct Extras {
     /// The image to run, instead of the one that its name now refers to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<Arc<ImageFacts>>,
+    /// Identifies the stack file that lists the function, if the origin is a folder that has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stack: Option<String>,
 }
 
 /// Where a version comes from.

@@ -4,10 +4,14 @@ use std::sync::Arc;
 
 use api::FunctionName;
 
-use super::{Evidence, Extras, Origin};
+use super::{Evidence, Extras, Origin, history::LastFolder};
 use crate::{
     Action,
-    functions::{Function, data::FileChanges, source::SourceVersion},
+    functions::{
+        Function,
+        data::{FileChanges, origins::Origins},
+        source::SourceVersion,
+    },
     state::{
         apply::Change,
         outcome::{Refusal, Stale},
@@ -28,10 +32,16 @@ impl Change<'_> {
     ) -> Result<(), Refusal> {
         let before = self.state.functions.get(name).cloned();
         let code_before = source_version(before.as_deref());
-        let Extras { origin, files, image } = extras;
+        let Extras {
+            origin,
+            files,
+            image,
+            stack,
+        } = extras;
         if files.as_ref().is_some_and(|files| files.based_on != code_before) {
             return Err(Refusal::Stale(Stale::Function(name.clone())));
         }
+        self.has_planned_files = files.is_some();
         action.apply(self)?;
         if origin == Origin::Run {
             if let Some(before) = before {
@@ -56,6 +66,8 @@ impl Change<'_> {
         {
             // This cannot be refused, since no text changes.
             self.change_files(name, current, changes)?;
+        } else if self.has_planned_files {
+            self.update_origins(name, Origins::new());
         }
         let Some(function) = self.state.functions.get_mut(name) else {
             return Ok(());
@@ -68,6 +80,12 @@ impl Change<'_> {
             self.begin_trial(before, replaced);
         }
         self.record_version(name, before.as_deref(), is_new, origin, sent);
+        if origin == Origin::Folder
+            && let Some(function) = self.state.functions.get_mut(name).map(Arc::make_mut)
+        {
+            let number = function.number();
+            function.history.folder = Some(LastFolder { number, stack });
+        }
         Ok(())
     }
 

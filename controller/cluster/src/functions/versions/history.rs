@@ -25,6 +25,19 @@ pub struct History {
     /// The data files that came from a folder, and that nobody has uploaded since.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub sent: BTreeSet<String>,
+    /// The last deployment of a folder, even if it changed nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub folder: Option<LastFolder>,
+}
+
+/// A function's last deployment of a folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastFolder {
+    /// The number of the version that matched the folder.
+    pub number: u64,
+    /// Identifies the stack file that listed the function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<String>,
 }
 
 impl History {
