@@ -27,6 +27,8 @@ pub(crate) struct Attempts {
     pub(crate) nested: Option<Arc<NestedCall>>,
     /// The time that the call has waited on this node.
     pub(crate) delay: Option<Delay>,
+    /// The version of the source code that the call asks for, which limits the replicas that it may move to.
+    pub(crate) version: Option<u64>,
 }
 
 impl Attempts {

@@ -306,6 +306,15 @@ impl Gateway {
         nested::recognise(&self.0.table.load(), client, function)
     }
 
+    /// Returns the local replica that has the address `client` to itself.
+    pub fn replica_at(&self, client: IpAddr) -> Option<ReplicaId> {
+        self.0
+            .table
+            .load()
+            .replica_at(client)
+            .map(|target| target.replica)
+    }
+
     /// Starts a step in the timeline of the call that sent `request`. Returns `None` if that call is not being traced.
     pub fn helper_step(&self, request: &HeaderMap, step: Step) -> Option<HelperStep> {
         self.0.traces.helper_step(request, step)

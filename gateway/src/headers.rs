@@ -42,7 +42,7 @@ pub(crate) const TIMELINE: Name = Name::new("x-bramble-timeline");
 /// The headers that mark a request as one item of a job. Clients cannot set them.
 pub(crate) const JOB: Name = Name::new(api::jobs::JOB_HEADER);
 pub(crate) const TASK: Name = Name::new(api::jobs::TASK_HEADER);
-/// The header that names the source code version that must process a job item.
+/// The header with the lowest version of the source code that may process a call, or the exact one for a job item.
 pub(crate) const VERSION: Name = Name::new("x-function-version");
 /// Passes a non-default job time limit to the watchdog. Clients cannot set it.
 pub(crate) const JOB_LIMIT: Name = Name::new("x-bramble-job-limit");
@@ -113,6 +113,12 @@ pub(crate) fn printable(text: &str) -> HeaderValue {
 /// Returns the value of a header that holds a number.
 pub(crate) fn number<T: FromStr>(headers: &Headers, name: Name) -> Option<T> {
     str::from_utf8(headers.get(name)?).ok()?.parse().ok()
+}
+
+/// Returns the version of the source code that a call asks for. A job item has none, because its replica has been chosen.
+#[inline]
+pub(crate) fn requested_version(headers: &Headers) -> Option<u64> {
+    number(headers, VERSION).filter(|_| !headers.contains(JOB))
 }
 
 /// Returns the time that a nested call has left.

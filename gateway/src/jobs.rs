@@ -38,6 +38,9 @@ pub struct JobCalls {
     pub caller: Caller,
     /// Set if that client is a busy local replica, so that the items are nested calls.
     pub nested: Option<Arc<NestedCall>>,
+    /// The local replica that started the job, if it belongs to the same function. It takes items even if it has left the
+    /// route.
+    pub replica: Option<ReplicaId>,
     /// The job's id.
     pub id: String,
     /// The part of the function's source code to run, for `bramble.map`.
@@ -112,8 +115,16 @@ impl Workers {
     ) -> Result<ItemResponse, NoResponse> {
         let entry = self.table.find(&job.function);
         let entry = entry.ok_or(NoResponse::Refused)?;
-        let target = entry.targets.iter().find(|target| target.replica == replica);
-        let target = target.ok_or(NoResponse::Refused)?;
+        let target = if job.replica == Some(replica) {
+            self.table.load().local_replica(replica).cloned()
+        } else {
+            entry
+                .targets
+                .iter()
+                .find(|target| target.replica == replica)
+                .cloned()
+        };
+        let target = &target.ok_or(NoResponse::Refused)?;
         let mut outgoing = Outgoing {
             method: Method::POST,
             target: PathAndQuery::from_static("/"),

@@ -93,4 +93,7 @@ pub use responses::{
 };
 pub use runs::RunCall;
 pub use timeline::{HelperStep, Step};
-pub use wake::{holding::Hold, waiting::STATUS_SUFFIX};
+pub use wake::{
+    holding::Hold,
+    waiting::{LATEST_SUFFIX, STATUS_SUFFIX},
+};

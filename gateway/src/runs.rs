@@ -59,7 +59,10 @@ pub(crate) async fn open(
     let counts = table.load().find(&function.to_string())?.counts.clone();
     let target = table.load().local_replica(replica)?.clone();
     let mut local_call = LocalCall::start(target.load.clone(), 0);
-    let mut attempts = Attempts::default();
+    let mut attempts = Attempts {
+        version: Some(version),
+        ..Attempts::default()
+    };
     let (stream, local) = loop {
         let local = timeout(
             wake_timeout,

@@ -8,13 +8,14 @@ use std::{future::pending, sync::Arc};
 
 use api::{NodeId, ReplicaId};
 use http::StatusCode;
+use http1::Headers;
 use tokio::time::timeout_at;
 use tracing::debug;
 
 use crate::{
     accept::{credentials, protection},
     attempts::Attempts,
-    headers::TIMELINE,
+    headers::{TASK, TIMELINE, requested_version},
     job_times::JobTimes,
     path,
     request::{AttemptError, Outgoing},
@@ -99,9 +100,8 @@ impl Hops {
         let mut refused = None;
         // Try twice, because the first replica may have just died.
         for _ in 0..2 {
-            let Some(target) =
-                self.local_replica(replica, &outgoing.target.as_str()[name_at..rest_at], refused)
-            else {
+            let function = &outgoing.target.as_str()[name_at..rest_at];
+            let Some(target) = self.local_replica(replica, function, &outgoing.headers, refused) else {
                 break;
             };
             let mut outcome = self.sender.deliver_hop(&target, rest_at, outgoing).await;
@@ -138,7 +138,8 @@ impl Hops {
         outgoing: &mut Outgoing,
     ) -> Result<BoxedResponse, AttemptError> {
         let path = outgoing.target.as_str();
-        let find = || self.table.find(&path[name_at..rest_at]);
+        let (function, version) = (&path[name_at..rest_at], requested_version(&outgoing.headers));
+        let find = || self.table.load().find_for(function, version).cloned();
         if let Some(entry) = find().filter(|entry| entry.targets.is_empty())
             && let Some(deadline) = outgoing.attempts.as_ref().and_then(|attempts| attempts.deadline)
         {
@@ -167,11 +168,13 @@ impl Hops {
         outcome
     }
 
-    /// Returns the requested replica if it is local, or else another local replica of the same function.
+    /// Returns the requested replica if it is local, or else another local replica that may take a call with
+    /// these `headers`.
     fn local_replica(
         &self,
         requested: ReplicaId,
         function: &str,
+        headers: &Headers,
         refused: Option<ReplicaId>,
     ) -> Option<Target> {
         let table = self.table.load();
@@ -180,7 +183,11 @@ impl Hops {
         {
             return Some(target.clone());
         }
-        let targets = &table.find(function)?.targets;
+        // Only the leader knows which other replicas run the same version as the caller of `bramble.map`.
+        if headers.contains(TASK) {
+            return None;
+        }
+        let targets = &table.find_for(function, requested_version(headers))?.targets;
         let local_targets: Vec<Target> = targets
             .iter()
             .filter(|target| matches!(target.location, ReplicaLocation::Local(_)))

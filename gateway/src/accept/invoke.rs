@@ -163,6 +163,9 @@ impl Entrance {
                 Err(response) => return response,
             },
         };
+        if let Some(version) = headers::requested_version(&outgoing.headers) {
+            entry = Box::pin(self.arrivals.wait_for_version(entry, version)).await;
+        }
         if let Some(trace) = &outgoing.trace {
             trace.set_function(&entry.function);
         }
@@ -204,8 +207,9 @@ impl Entrance {
                 ))
                 .await;
             }
+            let replicas = entry.for_version(headers::requested_version(&outgoing.headers));
             self.router
-                .send_with_retries(&mut call, entry.clone(), rest_at, outgoing, min_timeout)
+                .send_with_retries(&mut call, replicas.clone(), rest_at, outgoing, min_timeout)
                 .await
         };
         call.set_status(response.status);

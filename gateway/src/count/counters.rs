@@ -37,6 +37,9 @@ use crate::status::Status;
 /// The status recorded when a client disconnects before the response, as in nginx.
 pub(crate) const CLIENT_DISCONNECTED: u16 = 499;
 
+/// When the leader was last asked about a problem, and its reason if it had one. Only one waiting call asks at a time.
+type KnownProblem = Mutex<Option<(time::Instant, Option<Status>)>>;
+
 /// One function's call counts since the gateway started, and the state shared by calls that are waiting for the
 /// function.
 #[derive(Debug, Default)]
@@ -53,9 +56,12 @@ pub(crate) struct FunctionCounts {
     pub(crate) limiter: Arc<Limiter>,
     /// Notified when the function's route changes.
     pub(crate) route_changed: Arc<Notify>,
-    /// When the leader was last asked why the function cannot run, and its reason if it had one. Only one waiting call
-    /// asks at a time.
-    pub(crate) problem: Mutex<Option<(time::Instant, Option<Status>)>>,
+    /// Why the function cannot run.
+    pub(crate) problem: KnownProblem,
+    /// Why its latest version cannot run.
+    pub(crate) latest_problem: KnownProblem,
+    /// The version of the source code whose routes a call has last waited for.
+    pub(crate) awaited_version: AtomicU64,
     /// The reason for the most recent failure.
     pub(crate) last_error: LastError,
     pub(crate) recent_errors: RecentErrors,

@@ -2,7 +2,7 @@
 //! may still be on the way.
 //!
 //! A function is reported as unknown only if the leader confirms, after the call has arrived, that this node's routes
-//! are current.
+//! are current. A call that asks for a new version of the source code needs current routes too.
 
 use std::{
     pin::pin,
@@ -39,6 +39,9 @@ const NEWER_ROUTES_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a call waits for a newly started node to receive its first routes.
 const FIRST_ROUTES_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a call waits for the routes of the version that it asks for. It then continues with those that it has.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a call waits if the routes list no controller to query.
 const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
@@ -111,6 +114,24 @@ impl Arrivals {
                 () = sleep_until(started + limit) => return failure.map_or(Ok(None), |response| Err(response())),
             }
         }
+    }
+
+    /// Returns the function's entry, once the routes show which replicas have this `version` of its source code. Only the
+    /// first calls after a save wait, while the replica is still fetching the code.
+    pub(crate) async fn wait_for_version(&self, entry: Arc<Entry>, version: u64) -> Arc<Entry> {
+        let mut changes = self.table.changes();
+        let revision = || self.table.load().routes.revision;
+        // A version is the revision that created it. Most saves do not change the routes, which only the leader can confirm.
+        if revision().number < version && entry.counts.awaited_version.load(SeqCst) != version {
+            let catch_up = async {
+                let latest = self.latest_revision().await;
+                while revision() < latest && changes.changed().await.is_ok() {}
+            };
+            _ = timeout(VERSION_TIMEOUT, catch_up).await;
+            entry.counts.awaited_version.store(version, SeqCst);
+        }
+        let current = self.table.find(&entry.function.to_string());
+        current.unwrap_or(entry)
     }
 
     /// Returns the leader's route revision, as of some time after this method was called. Waits while there is no

@@ -238,7 +238,14 @@ impl Router {
                     }
                 } else {
                     self.replicas.request_replica(call);
-                    if !changes.changed_or_elapsed(REFUSED_RETRY_DELAY).await {
+                    let may_retry = changes.changed_or_elapsed(REFUSED_RETRY_DELAY).await;
+                    // A failing replica of the latest version stays in the route, even if it has stopped.
+                    if entry.since.is_some()
+                        && let Some(problem) = self.replicas.ask_problem(entry, started).await
+                    {
+                        return Err(responses::cannot_run(entry.function.name(), &problem));
+                    }
+                    if !may_retry {
                         return Err(responses::unreachable(entry.function.name()));
                     }
                 }
@@ -246,7 +253,8 @@ impl Router {
         }
         headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
         let name = entry.function.to_string();
-        let current = self.table.find(&name);
+        let version = headers::requested_version(&outgoing.headers);
+        let current = self.table.load().find_for(&name, version).cloned();
         let current = current.ok_or_else(|| responses::unknown_function(&name))?;
         if current.policy.is_some() && current.policy != entry.policy {
             return Err(responses::denied(&entry.function, &Denial::RulesChanged));

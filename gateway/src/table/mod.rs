@@ -2,6 +2,9 @@
 //!
 //! The table is built from the leader's routes and the local replica addresses, both of which the agent provides. The
 //! call counts of functions and replicas carry over from one table to the next, as do unchanged entries.
+//!
+//! While an older version of a function serves, its entry holds a second one with only the replicas of the latest version.
+//! Calls that ask for the latest code use that one throughout.
 
 mod double_buffer;
 pub(crate) mod shared;
@@ -57,12 +60,23 @@ pub(crate) struct Entry {
     own_limit: Duration,
     /// Whether the route lists no replica.
     is_empty: bool,
+    /// The entry for the latest version, while an older one serves.
+    latest: Option<Arc<Entry>>,
+    /// Set only in that entry, to the lowest version of the source code that it takes calls for.
+    pub(crate) since: Option<u64>,
 }
 
 /// How long the gateway waits beyond a function's own time limit, so that the watchdog can report what happened.
 const WATCHDOG_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 impl Entry {
+    /// Returns the entry for a call that asks for this `version` of the source code.
+    #[inline]
+    pub(crate) fn for_version(self: &Arc<Self>, version: Option<u64>) -> &Arc<Self> {
+        let latest = self.latest.as_ref();
+        latest.filter(|latest| version >= latest.since).unwrap_or(self)
+    }
+
     /// Returns how long a call waits for a replica. If the only replica has left the route during a long call, the wait
     /// lasts as long as that call may.
     pub(crate) fn wait_limit(&self) -> Duration {
@@ -156,6 +170,11 @@ impl Table {
             let name: FunctionName = name.parse().ok()?;
             self.by_name.get(name.to_string().as_str())
         })
+    }
+
+    /// Like [`Self::find`], for a call that asks for this `version` of the source code.
+    pub(crate) fn find_for(&self, name: &str, version: Option<u64>) -> Option<&Arc<Entry>> {
+        Some(self.find(name)?.for_version(version))
     }
 
     pub(crate) fn local_replicas(&self) -> impl Iterator<Item = &Target> {
@@ -254,7 +273,7 @@ impl TableBuilder {
         let loads = changed.iter().filter_map(|id| self.loads.get(id));
         self.affected.extend(loads.map(|load| load.changed.clone()));
         let routes = self.routes.current().functions.iter();
-        let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
+        let affected = routes.filter(|(_, route)| routed(route).any(|id| changed.contains(id)));
         self.stale.extend(affected.map(|(function, _)| function.clone()));
     }
 
@@ -318,15 +337,15 @@ impl TableBuilder {
         }
     }
 
-    /// Builds the entry of `function` for `table`, as seen from `node`.
-    fn entry(
+    /// Returns those `replicas` of `function` that `node` can reach.
+    fn targets(
         &mut self,
         table: &Table,
         node: NodeId,
         function: &FunctionName,
-        route: &FunctionRoute,
-    ) -> Arc<Entry> {
-        let targets = route.ready.iter().filter_map(|(replica, replica_node)| {
+        replicas: &BTreeMap<ReplicaId, NodeId>,
+    ) -> Vec<Target> {
+        let targets = replicas.iter().filter_map(|(replica, replica_node)| {
             if *replica_node == node {
                 return table.local.get(replica).cloned();
             }
@@ -348,6 +367,20 @@ impl TableBuilder {
         for target in &targets {
             target.load.function.get_or_init(|| function.clone());
         }
+        targets
+    }
+
+    /// Builds the entry of `function` for `table`, as seen from `node`.
+    fn entry(
+        &mut self,
+        table: &Table,
+        node: NodeId,
+        function: &FunctionName,
+        route: &FunctionRoute,
+    ) -> Arc<Entry> {
+        let targets = self.targets(table, node, function, &route.ready);
+        let latest = route.latest.as_ref();
+        let latest = latest.map(|latest| (latest, self.targets(table, node, function, &latest.replicas)));
         let in_flight = |replica: &ReplicaId| {
             self.loads
                 .get(replica)
@@ -375,7 +408,7 @@ impl TableBuilder {
         }
         let setting = table.routes.gateway.upstream_timeout();
         let own_limit = route.limit_s.map(|limit| Duration::from_secs(limit.into()));
-        Arc::new(Entry {
+        let empty = || Entry {
             function: function.clone(),
             is_public: route.public,
             policy: route.policy.clone(),
@@ -384,10 +417,26 @@ impl TableBuilder {
                 invoke: limit,
             }),
             own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + WATCHDOG_GRACE_PERIOD),
-            is_empty: route.ready.is_empty(),
             counts: counts.clone(),
+            is_empty: true,
+            is_limited: false,
+            targets: Vec::new(),
+            latest: None,
+            since: None,
+        };
+        // These calls skip the function's queue, which is sized for the other replicas. Each replica's own limit applies.
+        let latest = latest.map(|(latest, targets)| Entry {
+            is_empty: latest.replicas.is_empty(),
+            since: Some(latest.since),
+            targets,
+            ..empty()
+        });
+        Arc::new(Entry {
+            is_empty: route.ready.is_empty(),
             is_limited: limit(&targets, &route.limits, &counts.limiter, leaving),
             targets,
+            latest: latest.map(Arc::new),
+            ..empty()
         })
     }
 
@@ -404,6 +453,12 @@ impl TableBuilder {
     pub(crate) fn load(&self, replica: ReplicaId) -> Option<&Arc<ReplicaLoad>> {
         self.loads.get(&replica)
     }
+}
+
+/// Returns every replica that `route` sends any calls to, some of them twice.
+pub(crate) fn routed(route: &FunctionRoute) -> impl Iterator<Item = &ReplicaId> {
+    let latest = route.latest.iter().flat_map(|latest| latest.replicas.keys());
+    route.ready.keys().chain(latest)
 }
 
 /// Returns the load of `replica`, and adds it to `loads` if the replica is new.

@@ -18,7 +18,7 @@ use crate::{
     connections::local::LocalError,
     count::activity::{HandlerWatch, LocalCall, ReplicaLoad},
     policy::{AbandonedCall, is_still_running},
-    table::shared::SharedTable,
+    table::{routed, shared::SharedTable},
 };
 
 /// Watches the handlers of abandoned calls.
@@ -73,7 +73,7 @@ impl AbandonedCalls {
             time_limit,
             reported,
             is_draining: load.function.get().is_some()
-                && route.is_none_or(|route| !route.ready.contains_key(&target.replica)),
+                && route.is_none_or(|route| routed(route).all(|id| *id != target.replica)),
         })
     }
 }

@@ -118,6 +118,7 @@ impl LoadWaits {
         let function = function.ok_or(NotLoaded::Gone)?;
         let started = Instant::now();
         let attempts = outgoing.attempts.get_or_insert_default();
+        attempts.version = headers::requested_version(&outgoing.headers);
         let result = self.queue_for_load(target, &function, attempts).await;
         headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
         match (result, &attempts.delay) {
@@ -264,7 +265,7 @@ impl LoadWaits {
     ) -> WaitingCall {
         let table = self.table.load();
         let targets = table
-            .find(function)
+            .find_for(function, attempts.version)
             .map(|entry| entry.targets.as_slice())
             .unwrap_or_default();
         let has_untried = targets

@@ -31,6 +31,9 @@ use crate::{
 /// Follows a function's name, to ask the leader for its status even if the problem may soon pass.
 pub const STATUS_SUFFIX: &str = "/status";
 
+/// Follows a function's name, to ask the leader why its latest version cannot run, although an older one may serve.
+pub const LATEST_SUFFIX: &str = "/latest";
+
 /// The delay before asking the leader whether the function can run. Most replicas are ready sooner.
 const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
 
@@ -162,11 +165,19 @@ impl ReplicaWaits {
     /// Waits until the function has a replica or is removed, without a time limit.
     pub(crate) async fn routed(&self, entry: &Entry) {
         let name = entry.function.to_string();
-        let is_unchanged =
-            |current: &Arc<Entry>| current.targets.is_empty() && Arc::ptr_eq(&current.counts, &entry.counts);
+        let is_unchanged = |current: &Arc<Entry>| {
+            current.targets.is_empty()
+                && current.since == entry.since
+                && Arc::ptr_eq(&current.counts, &entry.counts)
+        };
         loop {
             let routed = entry.counts.route_changed.notified();
-            if !self.table.load().find(&name).is_some_and(is_unchanged) {
+            if !self
+                .table
+                .load()
+                .find_for(&name, entry.since)
+                .is_some_and(is_unchanged)
+            {
                 return;
             }
             routed.await;
@@ -179,18 +190,27 @@ impl ReplicaWaits {
         loop {
             let since = Instant::now();
             sleep(pause).await;
-            let mut cached = entry.counts.problem.lock().await;
-            if cached.as_ref().is_none_or(|(fetched_at, _)| *fetched_at <= since) {
-                let fetched_at = Instant::now();
-                let path = format!("{PROBLEM_PREFIX}{}", entry.function);
-                let response = timeout(RESPONSE_TIMEOUT, self.controllers.query_leader(&path)).await;
-                *cached = Some((fetched_at, response.ok().flatten()));
-            }
-            if let Some((_, Some(problem))) = &*cached {
-                return problem.clone();
+            if let Some(problem) = self.ask_problem(entry, since).await {
+                return problem;
             }
             (pause, next_pause) = (next_pause, QUERY_BACKOFF.after(next_pause));
         }
+    }
+
+    /// Asks the leader why the function cannot run, unless another call has asked after `since`.
+    pub(crate) async fn ask_problem(&self, entry: &Entry, since: Instant) -> Option<Status> {
+        let (cached, suffix) = match entry.since {
+            Some(_) => (&entry.counts.latest_problem, LATEST_SUFFIX),
+            None => (&entry.counts.problem, ""),
+        };
+        let mut cached = cached.lock().await;
+        if cached.as_ref().is_none_or(|(fetched_at, _)| *fetched_at <= since) {
+            let fetched_at = Instant::now();
+            let path = format!("{PROBLEM_PREFIX}{}{suffix}", entry.function);
+            let response = timeout(RESPONSE_TIMEOUT, self.controllers.query_leader(&path)).await;
+            *cached = Some((fetched_at, response.ok().flatten()));
+        }
+        cached.as_ref().and_then(|(_, problem)| problem.clone())
     }
 
     /// Asks the leader for the function's status, which says what its replicas are waiting for.

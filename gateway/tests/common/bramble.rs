@@ -14,12 +14,14 @@ use std::{
 use api::{
     FunctionName, Generation, NodeId, ReplicaId,
     encoding::versioned::encode,
-    leader::sync::{FunctionCounters, FunctionRoute, LatestRoutes, ROUTES_PATH, Routes},
+    leader::sync::{
+        FunctionCounters, FunctionRoute, LatestRoute, LatestRoutes, PROBLEM_PREFIX, ROUTES_PATH, Routes,
+    },
 };
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use gateway::{Gateway, GatewayConfig, Threads};
+use gateway::{Gateway, GatewayConfig, LATEST_SUFFIX, Threads};
 use http::{Request, Response, StatusCode};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -57,6 +59,8 @@ pub(crate) struct Bramble {
     local: Vec<BTreeMap<ReplicaId, Option<SocketAddr>>>,
     /// The version of the leader's routes, if there is a leader.
     latest: Arc<ArcSwapOption<Generation>>,
+    /// The leader's explanation of why a latest version cannot run.
+    pub(crate) latest_problem: Arc<ArcSwapOption<&'static str>>,
 }
 
 impl Bramble {
@@ -78,6 +82,7 @@ impl Bramble {
             routes: Routes::default(),
             local: vec![BTreeMap::new(); count],
             latest: Arc::default(),
+            latest_problem: Arc::default(),
         };
         let threads = Threads::start().unwrap();
         for number in 0..count {
@@ -112,11 +117,17 @@ impl Bramble {
                 serial: Some(gateway.serial_host(threads.clone())),
             };
             let (admits, hyper_requests) = (node.admits.clone(), node.hyper_requests.clone());
-            let latest = bramble.latest.clone();
+            let (latest, problem) = (bramble.latest.clone(), bramble.latest_problem.clone());
             let hops = service_fn(move |request: Request<Incoming>| {
                 hyper_requests.fetch_add(1, Ordering::SeqCst);
-                let (gateway, latest) = (gateway.clone(), latest.load_full());
+                let (gateway, latest, problem) = (gateway.clone(), latest.load_full(), problem.load_full());
                 async move {
+                    let asked = request.uri().path().strip_prefix(PROBLEM_PREFIX);
+                    if let Some(problem) = problem
+                        && asked.is_some_and(|asked| asked.ends_with(LATEST_SUFFIX))
+                    {
+                        return Ok(gateway::text_response(StatusCode::OK, *problem));
+                    }
                     if request.uri().path() == ROUTES_PATH {
                         let latest = latest.map(|revision| encode(&LatestRoutes { revision: *revision }));
                         let status = latest.as_ref().map_or(StatusCode::NOT_FOUND, |_| StatusCode::OK);
@@ -191,6 +202,23 @@ impl Bramble {
     pub(crate) fn route(&mut self, function: &str, id: u64, node: usize) {
         let route: &mut FunctionRoute = self.routes.functions.entry(name(function)).or_default();
         route.ready.insert(ReplicaId(id), self.nodes[node].id);
+        self.publish_routes();
+    }
+
+    /// Sends the calls for version `since` of `function` to these replicas, each with its id, node and address.
+    pub(crate) fn set_latest(
+        &mut self,
+        function: &str,
+        since: u64,
+        placed: &[(u64, usize, Option<SocketAddr>)],
+    ) {
+        let mut replicas = BTreeMap::new();
+        for &(id, node, address) in placed {
+            replicas.insert(ReplicaId(id), self.nodes[node].id);
+            self.local[node].insert(ReplicaId(id), address);
+        }
+        let route = self.routes.functions.get_mut(&name(function)).unwrap();
+        route.latest = Some(LatestRoute { since, replicas });
         self.publish_routes();
     }
 

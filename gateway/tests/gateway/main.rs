@@ -13,6 +13,7 @@ mod credentials;
 mod failures;
 mod framing;
 mod invoke;
+mod latest;
 mod limits;
 mod nested;
 mod obstacles;

@@ -55,6 +55,7 @@ async fn job_items_and_console_runs_wake_a_stopped_replica() {
             caller: Caller::new(replica.address, false),
             id: "job".to_owned(),
             nested: None,
+            replica: None,
             blocked: None.into(),
             task: None,
             source: None,
