@@ -8,7 +8,7 @@ use std::{
     time::Instant,
 };
 
-use api::FunctionName;
+use api::{FunctionName, ReplicaId};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::engine::{CallerIdentity, Engine};
@@ -17,6 +17,7 @@ use crate::engine::{CallerIdentity, Engine};
 /// object.
 trait IdentifyCallers: Send + Sync {
     fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
+    fn replica(&self, token: &str) -> Option<ReplicaId>;
     fn is_confined(&self, address: IpAddr) -> bool;
     fn reused_at(&self, address: IpAddr) -> Option<Instant>;
 }
@@ -24,6 +25,10 @@ trait IdentifyCallers: Send + Sync {
 impl<E: Engine> IdentifyCallers for E {
     fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
         self.caller(identity)
+    }
+
+    fn replica(&self, token: &str) -> Option<ReplicaId> {
+        self.replica_with_token(token)
     }
 
     fn is_confined(&self, address: IpAddr) -> bool {
@@ -90,6 +95,11 @@ impl Callers {
             })
     }
 
+    /// Returns the replica that has this [`CallerIdentity::Token`].
+    pub fn replica_with_token(&self, token: &str) -> Option<ReplicaId> {
+        self.engine.get()?.replica(token)
+    }
+
     /// Returns whether `address` belongs to a replica with network rules, even if [`Self::function`] cannot currently
     /// identify it.
     pub fn is_confined(&self, address: IpAddr) -> bool {
@@ -110,6 +120,10 @@ mod tests {
     impl IdentifyCallers for ReusedAt {
         fn function(&self, _: CallerIdentity<'_>) -> Option<FunctionName> {
             "next".parse().ok()
+        }
+
+        fn replica(&self, _: &str) -> Option<ReplicaId> {
+            None
         }
 
         fn is_confined(&self, _: IpAddr) -> bool {

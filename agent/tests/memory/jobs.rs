@@ -29,6 +29,7 @@ impl World {
             id: caller.to_string(),
             function: function.clone(),
             starter: Starter::Function(function.clone()),
+            replica: None,
             nodes: None,
             watch: None,
             time_limit_s: 600,

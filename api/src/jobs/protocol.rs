@@ -25,6 +25,9 @@ pub struct Start {
     pub name: String,
     /// The function that sent the request, or `None` if the client is not a function.
     pub caller: Option<FunctionName>,
+    /// The replica of that function that sent it, if the node can tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica: Option<ReplicaId>,
     /// The request's headers, which identify the user if the client is not a function.
     pub headers: Vec<(String, String)>,
     /// The client's address.
@@ -64,13 +67,16 @@ pub struct Ticket {
     pub function: FunctionName,
     /// The user or function that started the job.
     pub starter: Starter,
+    /// The replica that started the job, if it belongs to `function`. All workers then run its version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica: Option<ReplicaId>,
     /// The maximum number of nodes.
     pub nodes: Option<u32>,
     /// The tag that a web page uses to follow the job.
     pub watch: Option<String>,
     /// The time limit in seconds.
     pub time_limit_s: u32,
-    /// The source code version that runs for every item, if the function has source code.
+    /// The source code version that runs for every item. Without one, items run what ordinary calls run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
     /// Whether the function's errors must be hidden from whoever started the job.

@@ -20,6 +20,7 @@ fn job_messages_match_their_golden_files() {
         id: id.clone(),
         name: "env".to_owned(),
         caller: None,
+        replica: None,
         headers,
         nodes,
         watch: watch.clone(),
@@ -37,6 +38,7 @@ fn job_messages_match_their_golden_files() {
         id,
         function: "env".parse().unwrap(),
         starter: Starter::User("ada".to_owned()),
+        replica: None,
         nodes,
         watch,
         time_limit_s: 600,
@@ -76,6 +78,15 @@ fn job_messages_match_their_golden_files() {
         "job-ticket-source",
         &Ticket {
             source: Some(7),
+            ..ticket.clone()
+        },
+    );
+    let replica = Some(ReplicaId(3));
+    matches_golden("job-start-replica", &Start { replica, ..start });
+    matches_golden(
+        "job-ticket-replica",
+        &Ticket {
+            replica,
             ..ticket.clone()
         },
     );

@@ -1,5 +1,7 @@
 //! Responds to the nodes that coordinate jobs.
 
+use std::time::Duration;
+
 use api::{
     FunctionName, NodeId,
     encoding::versioned::{Versioned, decode, encode},
@@ -13,9 +15,11 @@ use axum::response::{IntoResponse, Response};
 use cluster::{
     access::visibility::manages_namespace,
     helpers::callee,
+    jobs::{awaits_trial, source_for_items},
     views::{causes::status_for_callers, problem},
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     Auth,
@@ -27,6 +31,11 @@ use crate::{
 
 /// The size limit for a job report, which may contain the job's whole timeline.
 const MAX_BYTES: usize = 4 << 20;
+
+/// How long a job waits for the trial of code that has just been saved, and how often it checks. After that, it runs that
+/// code.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(20);
+const TRIAL_POLL: Duration = Duration::from_millis(25);
 
 /// Returns the feature's routes on the node-to-node port.
 pub(crate) fn node_routes(bramble: &Bramble, auth: &Auth, protection: &Protection) -> Vec<NodeRoute> {
@@ -122,18 +131,23 @@ async fn admit(
         }
     };
     let (state, now) = (bramble.state(), bramble.clock.now());
-    let source = state
-        .function(&function)
-        .and_then(|function| function.source.as_ref());
+    let replica = start.replica.filter(|id| {
+        let is_own = matches!(&starter, Starter::Function(caller) if *caller == function);
+        is_own
+            && state
+                .replica(*id)
+                .is_some_and(|replica| replica.function == function && replica.node == from)
+    });
     let hides_errors = match &starter {
         Starter::User(user) => !manages_namespace(&state, user, function.namespace()),
         Starter::Function(caller) => caller.namespace() != function.namespace(),
     };
-    let ticket = Ticket {
+    let mut ticket = Ticket {
         basis: Some(protection.basis(&function, &starter, &headers, start.address)),
         hides_errors,
         admitted,
-        source: source.map(|source| source.version),
+        replica,
+        source: None,
         id: start.id,
         function,
         starter,
@@ -141,13 +155,22 @@ async fn admit(
         watch: start.watch,
         time_limit_s: state.job_limits().time_limit_s,
     };
-    let memory = &mut *bramble.memory();
-    memory.jobs.admit(&state, &ticket, from, now).map_err(|failure| {
-        let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST);
-        ApiError::with_status(status, failure.error)
-    })?;
-    memory.jobs.update(&state, &memory.reports, now);
+    {
+        let memory = &mut *bramble.memory();
+        memory.jobs.admit(&state, &ticket, from, now).map_err(|failure| {
+            let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST);
+            ApiError::with_status(status, failure.error)
+        })?;
+        memory.jobs.update(&state, &memory.reports, now);
+    }
     bramble.wake.notify_one();
+    // The job has been admitted, so a sleeping function wakes for its trial.
+    let deadline = Instant::now() + TRIAL_TIMEOUT;
+    while awaits_trial(&bramble.state(), &ticket) && Instant::now() < deadline {
+        sleep(TRIAL_POLL).await;
+        bramble.memory().jobs.keep_alive(&ticket.id, bramble.clock.now());
+    }
+    ticket.source = source_for_items(&bramble.state(), &ticket);
     Ok(encode(&ticket))
 }
 

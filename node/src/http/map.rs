@@ -7,7 +7,7 @@ use std::{
 
 use agent::engine::{CallerIdentity, GATEWAY_NAMES};
 use api::{
-    FunctionName,
+    FunctionName, ReplicaId,
     encoding::versioned::{Versioned, decode, encode},
     jobs::{
         JOB_HEADER, JSON_LINES, TASK_HEADER,
@@ -81,6 +81,7 @@ pub(crate) async fn start(
             .map(|(name, value)| (name.to_string(), text(value)))
             .collect(),
         caller,
+        replica: calling_replica(gateway, store, &parts, client),
         address: Some(visitor),
         nodes: options.nodes,
         watch: options.watch.clone(),
@@ -94,6 +95,7 @@ pub(crate) async fn start(
         function: ticket.function.to_string(),
         caller: Caller::new(client, parts.extensions.get::<OverHttps>().is_some()),
         nested: gateway.nested_call(client.ip(), start.caller.as_ref()),
+        replica: ticket.replica,
         blocked: None.into(),
         id: ticket.id.clone(),
         source: ticket.source,
@@ -153,6 +155,19 @@ async fn identify<'a>(
             .function(CallerIdentity::Address(client.ip().to_canonical())),
         rest,
     )
+}
+
+/// Returns the local replica that sent a request. One that shares its address has its token in the path.
+fn calling_replica(
+    gateway: &Gateway,
+    store: &KeyValueRequests,
+    parts: &Parts,
+    client: SocketAddr,
+) -> Option<ReplicaId> {
+    gateway.replica_at(client.ip()).or_else(|| {
+        let rest = below(parts.uri.path(), PATH)?.strip_prefix('~')?;
+        store.callers().replica_with_token(rest.split('/').next()?)
+    })
 }
 
 fn leader(store: KeyValueRequests) -> Leader {

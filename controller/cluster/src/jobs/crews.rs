@@ -13,6 +13,7 @@ use super::{
     cores::{Claim, Cores, count_on, share, total},
     growth::pays_off,
     rights::{account, max_for_account},
+    versions,
 };
 use crate::{
     functions::Function,
@@ -138,7 +139,8 @@ impl Crews {
                 .function(name)
                 .filter(|function| state.start_blocker(function).is_none())
         };
-        running.retain(|job| can_run(&job.ticket.function).is_some());
+        running
+            .retain(|job| can_run(&job.ticket.function).is_some() && versions::can_grow(state, &job.ticket));
         let yields = now < self.yields_until;
         let nodes = state.nodes().iter();
         let cores: Cores = nodes

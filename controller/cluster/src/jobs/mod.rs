@@ -10,6 +10,7 @@ mod growth;
 mod rights;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -25,6 +26,7 @@ use api::{
 
 pub use cores::Cores;
 pub use crews::Crews;
+pub use versions::{awaits_trial, source_for_items};
 
 use crate::{
     nodes::{NodePhase, reports::Reports},
@@ -196,6 +198,13 @@ impl Jobs {
         Ok(())
     }
 
+    /// Keeps the job `id` from being presumed lost while its coordinator still waits for the ticket.
+    pub fn keep_alive(&mut self, id: &str, now: Moment) {
+        if let Some(job) = self.entries.iter_mut().find(|job| job.ticket.id == id) {
+            job.last_report = now;
+        }
+    }
+
     /// Ends the jobs whose coordinator has stopped reporting, forgets old finished jobs, and divides the CPU cores
     /// among the running jobs.
     pub fn update(&mut self, state: &State, reports: &Reports, now: Moment) {
@@ -260,14 +269,10 @@ impl Jobs {
     fn workers(&self, state: &State, index: usize) -> Vec<Worker> {
         let job = &self.entries[index];
         let name = &job.ticket.function;
-        let serving: Vec<_> = state
-            .replicas_of(name)
-            .filter(|(_, replica)| state.is_serving(replica))
-            .map(|(replica, placed)| Worker {
-                node: placed.node,
-                replica,
-            })
-            .collect();
+        let serving = versions::candidates(state, &job.ticket);
+        if !versions::can_grow(state, &job.ticket) {
+            return serving;
+        }
         let earlier = self.entries[..index].iter();
         let earlier = earlier.filter(|other| other.is_running() && other.ticket.function == *name);
         let mut workers = BTreeSet::new();

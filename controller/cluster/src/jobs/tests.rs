@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    Quota,
+    Quota, ReplicaId,
     jobs::JobLimits,
     leader::sync::Phase,
     memory::{MemoryReport, Obstacle},
@@ -46,6 +46,7 @@ fn ticket(id: usize, function: &str) -> Ticket {
         id: id.to_string(),
         function: name(function),
         starter: Starter::Function(name(function)),
+        replica: None,
         nodes: None,
         watch: None,
         time_limit_s: 600,
@@ -433,4 +434,29 @@ fn cores_are_divided_evenly_between_accounts() {
         assert!(accounts.values().max().unwrap() - accounts.values().min().unwrap() <= 1);
         assert_eq!(cores::share(free, &claims), shares);
     }
+}
+
+#[test]
+fn job_stays_on_the_version_of_its_caller_during_an_update() {
+    let mut class = Class::new(four_nodes().deployed("python").scaled("python", 2));
+    class.world = class.world.deployed("python").planned().reported(Phase::Ready);
+    let workers = |class: &Class, caller: u64| {
+        let ticket = Ticket {
+            replica: Some(ReplicaId(caller)),
+            ..ticket(0, "python")
+        };
+        let state = &class.world.state;
+        let found = versions::candidates(state, &ticket);
+        let ids = Vec::from_iter(found.iter().map(|worker| worker.replica.0));
+        (ids, versions::can_grow(state, &ticket))
+    };
+    assert_eq!(workers(&class, 1), (vec![1, 2], false));
+    assert_eq!(workers(&class, 3), (vec![3], true));
+
+    class.world = class.world.scaled("python", 0).planned();
+    assert_eq!(
+        workers(&class, 2),
+        (vec![2], false),
+        "a draining caller runs its own items"
+    );
 }
