@@ -503,7 +503,10 @@ impl Change<'_> {
             let renewed: Vec<_> = functions
                 .map(|(name, function)| (name.clone(), Arc::new(self.renewed(function))))
                 .collect();
-            self.state.functions.extend(renewed);
+            for (name, function) in renewed {
+                self.watch_latest_route(&name);
+                self.state.functions.insert(name, function);
+            }
         }
         self.store_effects(name, node, effects);
     }

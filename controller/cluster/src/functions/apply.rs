@@ -27,6 +27,7 @@ impl Change<'_> {
         expect: Expect,
     ) -> Result<(), Refusal> {
         let name = spec.name.clone();
+        self.watch_latest_route(&name);
         let is_new = self.state.function(&name).is_none();
         if is_new {
             self.state.pass_on_rules(&mut spec);

@@ -155,6 +155,7 @@ impl Change<'_> {
     /// Removes a replica from the set that its node should run. The replica's record stays until the node reports that
     /// it has stopped. If the node is down, the record is removed at once.
     pub(crate) fn drain(&mut self, id: ReplicaId) {
+        self.watch_route_of(id);
         let Some(replica) = self.state.replicas.get_mut(&id) else {
             return;
         };
@@ -187,6 +188,7 @@ impl Change<'_> {
 
     /// Drops the record of a replica.
     pub(crate) fn forget_replica(&mut self, id: ReplicaId) {
+        self.watch_route_of(id);
         let Some(replica) = self.state.replicas.remove(&id) else {
             return;
         };
@@ -227,6 +229,7 @@ impl Change<'_> {
     }
 
     fn change_phase(&mut self, node: NodeId, id: ReplicaId, change: PhaseChange) {
+        self.watch_route_of(id);
         let Some(replica) = self.state.replicas.get_mut(&id) else {
             return;
         };
@@ -282,6 +285,12 @@ impl Change<'_> {
             Kind::Function
         };
         self.record(kind, About::new(Some(function), Some(node)), text);
+    }
+
+    fn watch_route_of(&mut self, id: ReplicaId) {
+        if let Some(replica) = self.state.replicas.get(&id).cloned() {
+            self.watch_latest_route(&replica.function);
+        }
     }
 
     /// Whether the autoscaler sets the number of replicas. If so, no event is recorded when a replica is placed or

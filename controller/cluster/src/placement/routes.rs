@@ -1,5 +1,7 @@
 //! Derives the gateways' routes from the state.
 
+mod latest;
+
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,
@@ -78,6 +80,7 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
         public: function.spec.is_public(),
         policy: state.policy(name).map(Arc::new),
         private: is_private_namespace(state, name.namespace()),
+        latest: state.latest_route(name),
         ..FunctionRoute::default()
     };
     for (id, replica) in state.replicas_of(name) {

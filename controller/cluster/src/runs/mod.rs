@@ -113,11 +113,9 @@ fn eviction(state: &State, report: &Report) -> Option<Message> {
     })
 }
 
-/// Chooses the replica for a console run. Returns `None` while no replica of the function's current version is ready.
+/// Chooses the replica for a console run. It has the function's latest version, even if an older one serves. Returns
+/// `None` while there is no such replica.
 pub fn choose(state: &State, name: &FunctionName) -> Option<(ReplicaId, NodeId)> {
-    let version = state.function(name)?.version;
-    state.replicas_of(name).find_map(|(id, replica)| {
-        let is_ready = replica.version == version && state.is_serving(replica);
-        (is_ready && !state.node(replica.node)?.is_evacuating()).then_some((id, replica.node))
-    })
+    let mut replicas = state.latest_replicas(state.function(name)?).into_iter();
+    replicas.find(|(_, node)| state.node(*node).is_some_and(|node| !node.is_evacuating()))
 }

@@ -3,7 +3,9 @@
 //! Every controller of every release must reach the same result, so applying a command involves no policy decisions,
 //! clock or randomness. A refused command leaves the state unchanged.
 
-use api::{Revision, Timestamp};
+use std::collections::BTreeMap;
+
+use api::{FunctionName, Revision, Timestamp, leader::sync::LatestRoute};
 
 use crate::{
     FunctionAction,
@@ -40,10 +42,12 @@ impl State {
             revision,
             limits: Limits::Plain,
             keeps_files: false,
+            latest_routes: BTreeMap::new(),
             has_planned_files: false,
         };
         match change.apply_checked(command.action) {
             Ok(()) => {
+                change.compare_latest_routes();
                 if let Some(before) = grantees {
                     change.revoke_removed(&before);
                 }
@@ -71,6 +75,8 @@ pub(crate) struct Change<'a> {
     pub(crate) limits: Limits,
     /// Whether the command is wrapped in [`crate::EarlierFilesAction::KeepReplacedFiles`].
     pub(crate) keeps_files: bool,
+    /// The routes that [`Self::watch_latest_route`] has noted, as they were before the command.
+    pub(crate) latest_routes: BTreeMap<FunctionName, Option<LatestRoute>>,
     /// Whether the command changes data files together with the code, and the leader has checked the result.
     pub(crate) has_planned_files: bool,
 }

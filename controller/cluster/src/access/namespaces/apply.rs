@@ -65,6 +65,7 @@ impl Change<'_> {
                 continue;
             };
             let (name, version) = (replica.function.clone(), replica.version);
+            self.watch_latest_route(&name);
             let Some(function) = self.state.function(&name) else {
                 continue;
             };

@@ -202,6 +202,7 @@ impl Change<'_> {
         earlier: Vec<Arc<SourceVersion>>,
         spared: Option<u64>,
     ) {
+        self.watch_latest_route(name);
         self.remove_drafts(name, |draft| draft.source == source);
         let function = self
             .state

@@ -103,6 +103,7 @@ impl FeatureAction for VersionAction {
             extras,
             replaced,
         } = self;
+        change.watch_latest_route(&name);
         change.put_version(&name, *action, *extras, replaced)
     }
 

@@ -39,6 +39,7 @@ impl State {
         let mut change = Change {
             limits: crate::state::apply::Limits::Plain,
             keeps_files: false,
+            latest_routes: Default::default(),
             has_planned_files: false,
             state: self,
             at: recovery.at,
