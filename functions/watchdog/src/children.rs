@@ -129,7 +129,7 @@ impl Children {
 
 /// A child's process group. Dropping it kills every process that is still in the group.
 pub(crate) struct Group {
-    leader: Pid,
+    pub(crate) leader: Pid,
     children: Option<Rc<Children>>,
 }
 

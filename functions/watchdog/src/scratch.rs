@@ -4,9 +4,9 @@
 //! that folder may be shared with the whole computer.
 
 use std::fs::{self, Permissions};
-use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::{io, iter};
 
 use rustix::fs::statvfs;
 use rustix::process::{Pid, Signal, getpid, kill_process};
@@ -18,6 +18,9 @@ use crate::log::log;
 const INTERNAL: &str = ".bramble";
 const RUNS: &str = "runs";
 const LOCK: &str = ".lock";
+
+/// The folder in which the function's files wait while other code is tried.
+const ASIDE: &str = ".bramble.aside";
 
 /// A folder with less room than this counts as full.
 const MIN_FREE_BYTES: u64 = 1 << 20;
@@ -59,13 +62,55 @@ impl Scratch {
 
     /// Whether the function's code has left anything behind.
     pub(crate) fn is_used(&self) -> bool {
-        self.folders.iter().flat_map(|root| entries(root)).any(|path| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            name != LOCK && !name.starts_with(INTERNAL)
-        })
+        self.folders
+            .iter()
+            .any(|root| entries(root).any(|path| is_own(root, &path)))
+    }
+
+    /// Moves the function's files out of sight.
+    pub(crate) fn set_aside(&self) {
+        for root in &self.folders {
+            let aside = root.join(ASIDE);
+            let mut files = entries(root).filter(|path| is_own(root, path)).peekable();
+            if files.peek().is_some() {
+                _ = fs::create_dir(&aside);
+                files.for_each(|path| move_into(&path, &aside));
+            }
+        }
+    }
+
+    /// Undoes [`Self::set_aside`]. A newer file of the same name is replaced.
+    pub(crate) fn put_back(&self) {
+        for root in &self.folders {
+            let aside = root.join(ASIDE);
+            if aside.symlink_metadata().is_ok_and(|aside| aside.is_dir()) {
+                for path in entries(&aside) {
+                    let newer = root.join(path.file_name().unwrap_or_default());
+                    _ = remove_all(root, iter::once(newer));
+                    move_into(&path, root);
+                }
+                _ = fs::remove_dir(aside);
+            }
+        }
+    }
+
+    /// Removes the function's files, except those that have been set aside.
+    pub(crate) fn remove_files(&self) {
+        self.clear_where(is_own);
+    }
+
+    /// Removes the files that have been set aside, and the runtimes' own files for code in other folders than `version`.
+    pub(crate) fn remove_leftovers(&self, version: &str) {
+        let ending = format!("-{version}");
+        self.clear_where(|root, path| !is_own(root, path) && !path.to_string_lossy().ends_with(&ending));
     }
 
     pub(crate) fn clear(&self) {
+        self.clear_where(|_, _| true);
+    }
+
+    /// Removes the paths that `is_unwanted` selects, given their root. Console runs and the lock file always stay.
+    fn clear_where(&self, is_unwanted: impl Fn(&Path, &Path) -> bool) {
         for root in &self.folders {
             let (internal, lock) = (root.join(INTERNAL), root.join(LOCK));
             let has_internal = internal
@@ -75,11 +120,27 @@ impl Scratch {
             let unwanted = entries(root)
                 .chain(has_internal.then(|| entries(&internal)).into_iter().flatten())
                 .filter(|path| !has_internal || (*path != internal && *path != runs))
-                .filter(|path| *path != lock || path.metadata().is_ok_and(|lock| lock.len() > 0));
+                .filter(|path| *path != lock || path.metadata().is_ok_and(|lock| lock.len() > 0))
+                .filter(|path| is_unwanted(root, path));
             if let Err(error) = remove_all(root, unwanted) {
                 log!("Cannot empty {}: {error}", root.display());
             }
         }
+    }
+}
+
+/// Whether `path` is an entry of `root` that the function's code has created.
+fn is_own(root: &Path, path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    path.parent() == Some(root) && name != LOCK && !name.starts_with(INTERNAL)
+}
+
+fn move_into(path: &Path, folder: &Path) {
+    let target = folder.join(path.file_name().unwrap_or_default());
+    // Moving a folder needs permission to write to it.
+    if fs::rename(path, &target).is_err() && path.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+        unlock(path);
+        _ = fs::rename(path, target);
     }
 }
 

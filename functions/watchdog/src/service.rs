@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use http1::name::{CONNECTION, CONTENT_TYPE, FRAMED, HOST, USER_AGENT};
+use http1::name::{CONNECTION, CONTENT_TYPE, FRAMED, HOST, UPGRADE, USER_AGENT};
 use http1::server::check_host;
 use http1::{Name, Response};
 use hyper::http::uri::PathAndQuery;
@@ -17,7 +17,7 @@ use crate::limit::{Limiter, Permit};
 use crate::lock::Lock;
 use crate::metrics::Metrics;
 use crate::mode::Content;
-use crate::mode::{INTERNAL, Runner};
+use crate::mode::{INTERNAL, Runner, verify_item};
 use crate::request::{Head, Request};
 use crate::response::{Call, ResponseBody};
 use crate::upload::Upload;
@@ -88,7 +88,16 @@ impl Service {
             return internal_response(self.serve_metrics(&head.method, head.path()));
         }
         let (permit, metrics) = match head.path() {
-            "/_/health" => return internal_response(self.health(&head.method)),
+            "/_/health" => {
+                // A console run that cannot start yet also arrives here.
+                if let Runner::Source(source) = &self.runner
+                    && !head.headers.contains(UPGRADE)
+                    && verify_item(head, request.peer)
+                {
+                    return internal_response(Box::pin(source.report_trial(head)).await);
+                }
+                return internal_response(self.health(&head.method));
+            }
             "/_/ready" => match self.ready(&head.method) {
                 ControlFlow::Break(code) => return internal_response(status(code)),
                 ControlFlow::Continue(path) => {

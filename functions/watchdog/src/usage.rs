@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, process};
 
+use rustix::process::Pid;
+
 /// The unit of the times in `stat` files, in seconds.
 const TICK: f64 = 0.01;
 
@@ -165,6 +167,13 @@ pub(crate) fn out_of_memory_kills() -> Option<u64> {
         .ok()?;
     text.lines()
         .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+}
+
+/// Returns the memory that a process occupies, including what it shares with others.
+pub(crate) fn resident_bytes(pid: Pid) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero())).ok()?;
+    let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(size.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
 fn entries(folder: String) -> impl Iterator<Item = PathBuf> {

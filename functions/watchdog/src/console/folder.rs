@@ -83,13 +83,12 @@ pub(super) struct WorkingFolder {
 }
 
 impl WorkingFolder {
-    /// Copies the current version of the function's files from `source` into the run's folder, `home`.
+    /// Copies the saved version of the function's files from `source` into the run's folder, `home`.
     pub(super) fn create(source: &Path, home: &Path) -> io::Result<Self> {
         let current = || -> io::Result<u64> {
-            fs::read_to_string(source.join("current"))?
-                .trim()
-                .parse()
-                .map_err(io::Error::other)
+            let text = fs::read_to_string(source.join("current"))?;
+            let saved = text.lines().next().unwrap_or_default();
+            saved.trim().parse().map_err(io::Error::other)
         };
         loop {
             let version = current()?;

@@ -4,12 +4,14 @@
 //! body that follow. The interpreters' side is in functions/src/runtime (`channel.rs`, and `channel.py` for Python).
 //!
 //! ```text
-//!   LOAD   ►          load the code                      ◄ ANSWER, empty
+//!   LOAD   ►          load the code                      ◄ ANSWER, empty, or like that of a failed call
 //!   CALL   ► head: method, target, headers; body         ◄ ANSWER, head: status, headers; body
 //!   STOP   ► body: the limit, such as `10s`              ◄ ANSWER, with the line that the call was running
 //!   ASK    ► can it accept another call?                 ◄ FREE, as soon as it can
 //!                                                        ◄ JOB, body: `+` or `-`, when a call starts or ends a job
 //! ```
+//!
+//! `LOAD` compiles a script without running it, and imports a handler without calling it.
 //!
 //! The head of `STOP` is `waiting` if the replica was mostly idle, and `delayed` if the program is not to blame.
 //!
@@ -43,7 +45,7 @@ pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 pub(super) const MAX_HEAD_BYTES: usize = 1 << 20;
 
 /// A message to or from an interpreter.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Frame {
     pub(super) kind: u32,
     pub(super) call: u32,
@@ -63,11 +65,19 @@ impl Frame {
         self.kind == CRASH
     }
 
+    pub(super) fn is_timeout(&self) -> bool {
+        self.head.starts_with(b"504")
+    }
+
+    /// Returns a header that a runtime or the watchdog has added to a response.
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        let mut lines = str::from_utf8(&self.head).ok()?.lines();
+        lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+    }
+
     /// Returns the file and line that an error response names.
     pub(super) fn location(&self) -> Option<Location> {
-        let mut lines = str::from_utf8(&self.head).ok()?.lines();
-        let place = lines.find_map(|line| line.strip_prefix("x-function-error: "))?;
-        let (file, line) = place.rsplit_once(':')?;
+        let (file, line) = self.header("x-function-error")?.rsplit_once(':')?;
         Some((file.to_owned(), line.to_owned()))
     }
 

@@ -26,6 +26,7 @@ use crate::log::{log, relay};
 use crate::log_sink::Stream;
 use crate::mode::http::Forked;
 use crate::parent::Parent;
+use crate::usage;
 
 /// How long a process may take to exit after closing its socket.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -160,6 +161,10 @@ impl Interpreter {
     /// Returns the location of the crash, if the interpreter reported it.
     pub(super) fn crash_location(&self) -> Option<Location> {
         self.crash_location.borrow().clone()
+    }
+
+    pub(super) fn resident_bytes(&self) -> Option<u64> {
+        usage::resident_bytes(self.group.borrow().as_ref()?.leader)
     }
 
     /// Aborts an unresponsive process, which makes Python print a traceback.

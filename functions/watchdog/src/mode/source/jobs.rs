@@ -34,8 +34,8 @@ const MAX_SEEN_JOBS: usize = 64;
 /// The request header with the id of the job that an item belongs to. Gateways remove this header from all other calls.
 pub(super) const JOB: Name = Name::new("x-bramble-job");
 
-/// The request header that marks a `bramble.map` item. Its value is the code version of the program that started the
-/// job.
+/// The request header that marks a `bramble.map` item. Its value is the folder of the program that started the job.
+/// The node also sends it with a version, to start a console run or to ask for the result of a trial.
 pub(super) const TASK: Name = Name::new("x-bramble-task");
 
 /// A header that every gateway adds to client requests. It exposes a forged [`TASK`] that was not removed.

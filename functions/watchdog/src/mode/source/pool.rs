@@ -4,7 +4,7 @@
 //! out, the error names the line that was running, and the interpreter is retired, which means that it gets no new
 //! calls.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::HANDLERS;
 use super::failure::Failure;
-use super::frame::{Frame, STOP};
+use super::frame::{Frame, LOAD, STOP};
 use super::interpreter::Interpreter;
 use super::time_limits::Client;
 use crate::children::{Children, ExitStatus};
@@ -51,7 +51,9 @@ pub(super) struct Launcher {
 
 pub(super) struct Pool {
     launcher: Rc<Launcher>,
+    /// The name of the code's folder.
     pub(super) version: String,
+    has_loaded: Cell<bool>,
     interpreters: RefCell<Vec<Rc<Interpreter>>>,
     /// One permit per free interpreter. A permit can be left over from an interpreter that has exited, so a call that
     /// gets a permit but finds no free interpreter waits again.
@@ -71,6 +73,7 @@ impl Pool {
         Rc::new(Self {
             launcher: launcher.clone(),
             version: version.to_owned(),
+            has_loaded: Cell::default(),
             interpreters: RefCell::default(),
             available: Rc::new(Semaphore::new(0)),
             waiters: Rc::default(),
@@ -82,6 +85,27 @@ impl Pool {
     /// Makes each interpreter exit as soon as it has finished its current calls.
     pub(super) fn retire(&self) {
         self.interpreters.borrow_mut().clear();
+    }
+
+    /// Returns the code's folder, provided that [`Self::load`] has succeeded.
+    pub(super) fn loaded(&self) -> Option<&str> {
+        self.has_loaded.get().then_some(self.version.as_str())
+    }
+
+    /// Loads the code. Returns the interpreter's explanation if the code is at fault.
+    pub(super) async fn load(&self, limit: Duration) -> Result<Option<Frame>, Failure> {
+        let response = self.exchange(LOAD, Vec::new(), Bytes::new(), limit, None).await?;
+        self.has_loaded.set(response.head.is_empty());
+        Ok(Some(response).filter(|response| !response.head.is_empty()))
+    }
+
+    /// Returns the size of the largest interpreter, by which the kernel chooses a process to kill.
+    pub(super) fn resident_bytes(&self) -> u64 {
+        let interpreters = self.interpreters.borrow();
+        let sizes = interpreters
+            .iter()
+            .filter_map(|interpreter| interpreter.resident_bytes());
+        sizes.max().unwrap_or_default()
     }
 
     /// Sends a call to an interpreter and waits for the response.
@@ -199,7 +223,7 @@ impl Pool {
             _ => Failure::TimedOut(limit, location),
         };
         if let Ok(Ok(response)) = timeout(STOP_TIMEOUT, &mut response).await {
-            if is_delayed && response.head.starts_with(b"504") {
+            if is_delayed && response.is_timeout() {
                 return Ok(failure(response.location()).frame());
             }
             return Ok(response);
