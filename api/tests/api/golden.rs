@@ -369,6 +369,7 @@ fn sync_responses_match_their_golden_files() {
                 FunctionRoute {
                     created: None,
                     ready: BTreeMap::from([(ReplicaId(3), node)]),
+                    latest: None,
                     limits: BTreeMap::new(),
                     limit_s: None,
                     public: false,
