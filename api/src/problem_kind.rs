@@ -55,6 +55,7 @@ kinds! {
         Heat "heat",
         Memory "memory",
         MemoryLimitsOff "memory-limits-off",
+        MemoryOverused "memory-overused",
         CardFull "card-full",
         CardReadOnly "card-read-only",
         RootReadOnly "root-read-only",

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    Message,
+    Memory, Message,
     apps::{
         Condition, Restart, Service,
         sync::{Crashes, ServicePhase},
@@ -13,6 +13,7 @@ use api::{
 };
 
 use crate::engine::{
+    Exhausted,
     docker::apps::{AppContainer, ContainerState, Health},
     last_output::wrong_format_advice,
 };
@@ -152,14 +153,11 @@ pub(super) fn decide(
         }
         Some(ContainerState::Exited {
             code,
-            out_of_memory,
+            exhausted,
             has_wrong_format,
         }) => {
-            let problem = if out_of_memory {
-                message!(
-                    "apps.out-of-memory",
-                    "it ran out of memory; raise its memory limit, or move the app to a larger Pi"
-                )
+            let problem = if let Some(exhausted) = exhausted {
+                killed(exhausted, service.memory_limit)
             } else if has_wrong_format {
                 wrong_format_advice()
             } else {
@@ -217,6 +215,26 @@ fn unmet_dependency(service: &Service, current: &BTreeMap<&str, &AppContainer>) 
     })
 }
 
+/// Explains why a service with this memory `limit` was killed, and how to prevent it.
+fn killed(exhausted: Exhausted, limit: Option<Memory>) -> Message {
+    match (exhausted, limit) {
+        (Exhausted::Limit, Some(limit)) => message!(
+            "apps.over-memory-limit",
+            "it was killed because it used more than its {limit}; raise its memory limit",
+            limit
+        ),
+        (Exhausted::Unknown, Some(limit)) => message!(
+            "apps.lacked-memory",
+            "it was killed because either it reached its {limit} or the Pi ran out of memory; if the Pi has memory to spare, raise its memory limit, and otherwise move the app to a larger Pi",
+            limit
+        ),
+        (Exhausted::Node, _) | (_, None) => message!(
+            "apps.pi-out-of-memory",
+            "it was killed because the Pi ran out of memory; run less on that Pi, or move the app to a larger one"
+        ),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -226,7 +244,7 @@ mod tests {
     fn exited(code: i64) -> ContainerState {
         ContainerState::Exited {
             code,
-            out_of_memory: false,
+            exhausted: None,
             has_wrong_format: false,
         }
     }
@@ -347,5 +365,19 @@ mod tests {
         });
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60, 1]);
         assert_eq!(history.restarts, 8);
+    }
+
+    #[test]
+    fn higher_limit_is_advised_only_if_it_could_help() {
+        let limit = Some(Memory::from_mib(600));
+        for (exhausted, limit, expected) in [
+            (Exhausted::Limit, limit, "more than its 600 MiB; raise"),
+            (Exhausted::Node, limit, "the Pi ran out of memory; run less"),
+            (Exhausted::Limit, None, "the Pi ran out of memory; run less"),
+            (Exhausted::Unknown, limit, "either it reached its 600 MiB or"),
+        ] {
+            let text = killed(exhausted, limit);
+            assert!(text.contains(expected), "{text}");
+        }
     }
 }

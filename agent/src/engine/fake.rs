@@ -37,6 +37,8 @@ pub struct FakeEngine {
     pub warnings: Vec<Warning>,
     /// The server behind every replica's watchdog.
     pub upstream: Option<Upstream>,
+    /// The peak that is measured for every replica.
+    pub peak: Memory,
 }
 
 impl FakeEngine {
@@ -271,6 +273,7 @@ impl Engine for SharedFakeEngine {
             let measured = Measured {
                 cpu_time: *time,
                 memory: FakeEngine::MEMORY,
+                peak: engine.peak,
                 ..Measured::default()
             };
             (*replica, measured)

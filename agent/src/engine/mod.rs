@@ -437,13 +437,27 @@ pub enum State {
     Exited(ExitInfo),
 }
 
+/// The memory whose lack got a container killed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Exhausted {
+    /// The container reached its own limit.
+    Limit,
+    /// The node was full first.
+    Node,
+    /// The kernel's counters do not tell.
+    #[default]
+    Unknown,
+}
+
 /// Describes how a replica exited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExitInfo {
     /// The exit code, or 128 plus the signal number.
     pub code: i32,
-    /// Whether the kernel killed the replica for using too much memory.
+    /// Whether the replica was killed for lack of memory.
     pub out_of_memory: bool,
+    /// The memory that it lacked in that case.
+    pub exhausted: Exhausted,
     /// The replica's memory limit, if it had one.
     pub memory_limit: Option<Memory>,
     /// The last few lines of the replica's output.

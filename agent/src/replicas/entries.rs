@@ -131,7 +131,14 @@ impl TrackedReplica {
 
     /// Returns the peak that this node has measured, if it exceeds the request.
     pub(super) fn overuse(&self) -> Option<Memory> {
-        self.peak.filter(|peak| *peak > self.profile.request)
+        self.resting_peak()
+            .or(self.peak)
+            .filter(|peak| *peak > self.profile.request)
+    }
+
+    /// Returns the peak of a reservation between calls. An idle cached replica needs none, because it gives way.
+    fn resting_peak(&self) -> Option<Memory> {
+        self.recent_peak.filter(|_| self.claim == Claim::Reserved)
     }
 
     fn entry(&self, replica: ReplicaId, parent: Memory, known_peak: Option<Memory>, now: Now) -> Entry<'_> {
@@ -142,6 +149,10 @@ impl TrackedReplica {
             _ => profile.request,
         };
         let is_busy = self.residence() == Residence::Busy;
+        let resting_peak = self
+            .resting_peak()
+            .filter(|_| !is_busy && self.need() != Need::Call);
+        let peak = resting_peak.or(self.peak.max(known_peak));
         Entry {
             replica,
             namespace: &profile.namespace,
@@ -154,7 +165,7 @@ impl TrackedReplica {
             is_new: !is_presumed_ready && (self.claim == Claim::Reserved || !self.must_prove_itself()),
             charge: request.saturating_add(parent),
             overuse: Memory::ZERO,
-            peak: self.peak.max(known_peak).map(|peak| peak.saturating_add(parent)),
+            peak: peak.map(|peak| peak.saturating_add(parent)),
             measured: self.measured,
             kind: profile.kind.as_ref(),
             loaded_at: self.loaded_at,

@@ -48,7 +48,7 @@ use api::{
     FunctionName, Generation, Memory, Message, ReplicaId,
     functions::spec::Probe,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
-    memory::{EngineHealth, Peak, Residence, Wait},
+    memory::{EngineHealth, Residence, Wait},
     message,
     nodes::facts::memory_for_replicas,
 };
@@ -113,8 +113,8 @@ pub struct Replicas {
     has_listing: bool,
     /// The leader's latest scheduling hints, as received.
     advice: Advice,
-    /// The peak that this node has measured for each program that it should run.
-    peaks: BTreeMap<peaks::Program, Peak>,
+    /// The peaks that this node has measured for each program that it should run.
+    peaks: BTreeMap<peaks::Program, peaks::Peaks>,
     /// The machine's available memory.
     available: Option<Memory>,
     recovery: Option<Recovery>,

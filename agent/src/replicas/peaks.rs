@@ -2,16 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, Memory, ReplicaId, leader::sync::DesiredReplica, memory::Peak};
+use api::{
+    FunctionName, Memory, ReplicaId,
+    leader::sync::DesiredReplica,
+    memory::{Peak, RecentPeak, tuning::PEAK_WINDOW},
+};
 
 use super::{Replicas, plan::Now};
 use crate::{
-    engine::{ExitInfo, Measured, ObservedReplica, State},
+    engine::{Exhausted, ExitInfo, Measured, ObservedReplica, State},
     memory::kills::Recovery,
 };
 
 /// A function, its version, and the version of its source code.
 pub(super) type Program = (FunctionName, u64, Option<u64>);
+
+/// The memory that a program has used during its last calls, and during the last minutes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Peaks {
+    of_calls: Peak,
+    recent: RecentPeak,
+}
 
 fn program(desired: &DesiredReplica) -> Program {
     (desired.spec.name.clone(), desired.version, desired.source)
@@ -32,13 +43,17 @@ impl Replicas {
         {
             if let Some(program) = self.desired(*replica).map(program) {
                 let parent = self.sandboxes.parents.get(replica).copied().unwrap_or_default();
-                let peak = self.peaks.entry(program).or_default();
-                peak.record(
+                let (peaks, used) = (
+                    self.peaks.entry(program).or_default(),
                     measured.peak.saturating_sub(parent),
-                    worked.contains(replica),
-                    now,
                 );
+                peaks.of_calls.record(used, worked.contains(replica), now);
+                peaks.recent.record(used, PEAK_WINDOW, now);
             }
+        }
+        // Time also passes for the programs that are not running.
+        for peaks in self.peaks.values_mut() {
+            peaks.recent.record(Memory::ZERO, PEAK_WINDOW, now);
         }
         let has_changed = self.share_peaks();
         let was_killed = measured.values().any(|measured| measured.was_killed);
@@ -58,10 +73,11 @@ impl Replicas {
         for (replica, desired) in &wanted.replicas {
             let found = earlier.get_key_value(&program(desired));
             self.peaks
-                .extend(found.map(|(program, peak)| (program.clone(), *peak)));
+                .extend(found.map(|(program, peaks)| (program.clone(), peaks.clone())));
             if let Some(tracked) = self.tracked.get_mut(replica) {
                 let before = tracked.overuse();
-                tracked.peak = found.map(|(_, peak)| Peak::get(peak));
+                tracked.peak = found.map(|(_, peaks)| peaks.of_calls.get());
+                tracked.recent_peak = found.and_then(|(_, peaks)| peaks.recent.get());
                 has_changed |= tracked.overuse() != before;
             }
         }
@@ -100,8 +116,7 @@ impl Replicas {
         }
     }
 
-    /// Whether a container that had `used` this much was killed before it could have reached its own limit. Its control
-    /// group has gone with it, so the kernel's counters cannot tell.
+    /// Whether a container that had `used` this much was killed before it reached a limit of its own.
     fn ran_out_first(&self, exit: &ExitInfo, used: Memory) -> bool {
         // The readings are seconds apart, so the sum alone could blame the node for a container that grew quickly.
         let nearly_full = self
@@ -109,7 +124,12 @@ impl Replicas {
             .filter(|available| available.bytes() < self.capacity.bytes() / 6);
         let is_out_of_reach =
             |limit| nearly_full.is_some_and(|available| available.saturating_add(used) < limit);
-        exit.out_of_memory && exit.memory_limit.is_none_or(is_out_of_reach)
+        exit.out_of_memory
+            && exit.memory_limit.is_none_or(|limit| match exit.exhausted {
+                Exhausted::Limit => false,
+                Exhausted::Node => true,
+                Exhausted::Unknown => is_out_of_reach(limit),
+            })
     }
 
     fn record_kill(&mut self, now: Now) {

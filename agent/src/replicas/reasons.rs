@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::{Message, human::duration, message};
 
 use crate::engine::{
-    ExitInfo,
+    Exhausted, ExitInfo,
     last_output::{shows_wrong_format, wrong_format_advice},
 };
 
@@ -16,11 +16,23 @@ const EARLY_EXIT: Duration = Duration::from_secs(10);
 pub(crate) fn exited(exit: &ExitInfo, uptime: Duration, failures: u32) -> Message {
     let is_early = uptime < EARLY_EXIT;
     let what = match (exit.out_of_memory, exit.memory_limit, exit.code) {
-        (true, Some(limit), _) => message!(
-            "replicas.over-memory-limit",
-            "it was killed because it used more than its {limit}",
-            limit
-        ),
+        (true, Some(limit), _) => match exit.exhausted {
+            Exhausted::Limit => message!(
+                "replicas.over-memory-limit",
+                "it was killed because it used more than its {limit}",
+                limit
+            ),
+            Exhausted::Node => message!(
+                "replicas.out-of-memory-within-limit",
+                "it was killed because the Pi ran out of memory, although it was within its {limit}",
+                limit
+            ),
+            Exhausted::Unknown => message!(
+                "replicas.lacked-memory",
+                "it was killed because either it reached its {limit} or the Pi ran out of memory",
+                limit
+            ),
+        },
         (true, None, _) => message!(
             "replicas.out-of-memory",
             "it was killed because the Pi ran out of memory"
@@ -77,7 +89,17 @@ pub(crate) fn last_output(output: &str) -> Option<Message> {
 /// Returns advice on preventing this kind of exit, if there is a known fix.
 fn advice(exit: &ExitInfo) -> Option<Message> {
     Some(match (exit.out_of_memory, exit.memory_limit, exit.code) {
-        (true, Some(_), _) => message!("replicas.raise-memory-limit", "raise limits.memory"),
+        (true, Some(_), _) => match exit.exhausted {
+            Exhausted::Limit => message!("replicas.raise-memory-limit", "raise limits.memory"),
+            Exhausted::Node => message!(
+                "replicas.free-memory",
+                "set requests.memory to what it actually needs, run less on that Pi, or add another"
+            ),
+            Exhausted::Unknown => message!(
+                "replicas.raise-limit-or-free-memory",
+                "if the Pi has memory to spare, raise limits.memory, and otherwise run less on it"
+            ),
+        },
         (true, None, _) => message!(
             "replicas.set-memory-limit",
             "set limits.memory, or set requests.memory to what it actually needs"
@@ -159,6 +181,7 @@ mod tests {
         let exit = ExitInfo {
             code: 137,
             out_of_memory: true,
+            exhausted: Exhausted::Limit,
             memory_limit: Some(Memory::from_mib(64)),
             ..ExitInfo::default()
         };
@@ -166,6 +189,22 @@ mod tests {
             exited(&exit, Duration::from_secs(3), 1),
             "it was killed because it used more than its 64 MiB; raise limits.memory"
         );
+        let text = |exhausted| {
+            exited(
+                &ExitInfo {
+                    exhausted,
+                    ..exit.clone()
+                },
+                Duration::ZERO,
+                1,
+            )
+        };
+        let (full, unknown) = (text(Exhausted::Node), text(Exhausted::Unknown));
+        assert!(
+            full.contains("the Pi ran out") && !full.contains("limits.memory"),
+            "{full}"
+        );
+        assert!(unknown.contains("either it reached its 64 MiB or"), "{unknown}");
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod freezing;
 mod health_check;
 mod init;
 mod outages;
+mod peaks;
 mod probes;
 mod reservations;
 mod unloading;

@@ -30,6 +30,8 @@ pub(super) struct TrackedReplica {
     pub(super) measured: Option<Memory>,
     /// The recent peak that this node has measured for its version.
     pub(super) peak: Option<Memory>,
+    /// The most that its version has used in the last minutes, if this node has measured it for that long.
+    pub(super) recent_peak: Option<Memory>,
     /// Whether the gateway is holding back the replica's calls.
     pub(super) is_held: bool,
     pub(super) has_outdated_runtime: bool,

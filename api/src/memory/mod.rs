@@ -10,6 +10,6 @@ pub mod tuning;
 mod wait;
 
 pub use account::MemoryAccount;
-pub use peak::Peak;
+pub use peak::{Peak, RecentPeak};
 pub use report::{EngineHealth, Kills, MemoryReport, Obstacle, Residence};
 pub use wait::Wait;

@@ -96,7 +96,8 @@ pub struct MemoryReport {
     /// The planner's reason for each replica that is waiting for something other than its own start.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub waits: BTreeMap<ReplicaId, Wait>,
-    /// The recent peak that this node has measured for each replica's version, if it exceeds the request.
+    /// The recent peak that this node has measured for each replica's version, if it exceeds the request. That of a
+    /// reservation also falls without calls.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub peaks: BTreeMap<ReplicaId, Memory>,
     /// Set while the node is recovering from a lack of memory.

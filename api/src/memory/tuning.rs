@@ -41,8 +41,13 @@ pub const NESTED_DIVISOR: u64 = 8;
 /// The time between measurements of the replicas that have calls. Scaling out takes about as long.
 pub const PEAK_CHECK: Duration = Duration::from_secs(1);
 
-/// A peak is remembered while its function is called for at least this long, and at most twice as long.
+/// A peak is remembered while its function is called for at least this long, and at most twice as long. Between calls, a
+/// reservation keeps it for exactly this long.
 pub const PEAK_WINDOW: Duration = Duration::from_secs(300);
+
+/// The leader releases a reservation's peak once no node has reported it for this long. Each node reports several times
+/// within it.
+pub const REPORTED_PEAK_WINDOW: Duration = Duration::from_secs(30);
 
 /// Peaks are rounded up to a multiple of this, so that noise changes no decision.
 pub const PEAK_STEP: Memory = Memory::from_mib(4);

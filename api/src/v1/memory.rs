@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A node's memory, divided by use. The amounts are requests, not measurements. They add up to the node's memory,
-/// unless it is briefly overcommitted.
+/// A node's memory, divided by use. A replica counts with its request, or with its recent peak if that is larger. The
+/// amounts add up to the node's memory, unless it is briefly overcommitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemoryUse {
     /// Set aside for the operating system, Docker and Bramble.
@@ -30,8 +30,12 @@ pub struct MemoryHolder {
     pub name: String,
     /// The part of the node's memory that it counts towards.
     pub part: MemoryPart,
-    /// The memory that it requests. A function's replicas in the same part are added up.
+    /// The memory that it requests, or its recent peak if that is larger. A function's replicas in the same part are
+    /// added up.
     pub bytes: u64,
+    /// The memory that it requests, if that is less.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_bytes: Option<u64>,
 }
 
 /// A part of a node's memory that apps or functions hold.

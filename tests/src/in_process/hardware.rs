@@ -87,6 +87,11 @@ impl Nodes {
         self.nodes[node].engine.lock().warnings = Vec::from_iter(warning);
     }
 
+    /// Sets the peak that a node's engine measures for each of its replicas.
+    pub fn set_peak(&self, node: usize, mib: u32) {
+        self.nodes[node].engine.lock().peak = api::Memory::from_mib(mib);
+    }
+
     /// Prevents a node's controller from restarting.
     pub fn break_controller(&self, node: usize) {
         let lock = self.nodes[node].folder.join("raft/lock");

@@ -6,7 +6,7 @@ import { t } from "../texts.js";
 
 useStyles("overview/memory.css");
 
-/** @typedef {{ name: string, part: string, bytes: number }} Holder */
+/** @typedef {{ name: string, part: string, bytes: number, requested_bytes?: number }} Holder */
 
 const PARTS = {
   system: t("memory.system"),
@@ -22,13 +22,19 @@ const PARTS = {
 const mebibytes = (bytes) => `${count(Math.round(bytes / (1 << 20)))}\u00a0MiB`;
 
 /** @param {Holder} holder */
+function amount({ bytes, requested_bytes: requested }) {
+  const size = mebibytes(bytes);
+  return requested === undefined ? size : t("memory.measured", { size, requested: mebibytes(requested) });
+}
+
+/** @param {Holder} holder */
 function holderItem(holder) {
   const [name, namespace] = holder.name.split(".");
   const href = holder.part === "apps" ? `/ui/apps/${encodeURIComponent(holder.name)}` : pageOf({ name, namespace });
   const size = h("span", { class: "faint" });
   return {
     element: h("li", null, h("a", { href }, namespace === DEFAULT_NAMESPACE ? name : holder.name), " ", size),
-    update: (/** @type {Holder} */ now) => say(size, mebibytes(now.bytes)),
+    update: (/** @type {Holder} */ now) => say(size, amount(now)),
   };
 }
 

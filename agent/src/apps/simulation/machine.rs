@@ -143,7 +143,7 @@ impl Machine {
 pub(super) fn exited(code: i64) -> ContainerState {
     ContainerState::Exited {
         code,
-        out_of_memory: false,
+        exhausted: None,
         has_wrong_format: false,
     }
 }

@@ -24,6 +24,8 @@ use super::usage::has_group;
 pub(super) struct Cgroups {
     /// The root of the hierarchy.
     pub(super) root: PathBuf,
+    /// The file with the whole machine's counters of memory events.
+    pub(super) vmstat: PathBuf,
     /// The group that the node's containers share, if they have one.
     pub(super) parent: Option<String>,
     /// The other places in which groups were found, as the text before and after a container's id.
@@ -37,6 +39,7 @@ impl Cgroups {
     pub(super) fn new(root: &Path) -> Self {
         Self {
             root: root.to_owned(),
+            vmstat: "/proc/vmstat".into(),
             parent: None,
             places: Arc::default(),
             checked: Arc::default(),

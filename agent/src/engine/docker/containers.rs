@@ -224,7 +224,7 @@ impl DockerEngine {
             }
             (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
             (Some(Shown::EXITED | Shown::DEAD), _) => {
-                let ending = self.exits.get(connection, container).await;
+                let ending = self.exits.get(connection, container, &self.kills).await;
                 if ending.as_ref().err().and_then(status) == Some(404) {
                     // The container has been removed since it was listed.
                     return Ok(None);

@@ -1,6 +1,6 @@
 //! Determines why a container exited. The result never changes, so Docker is asked once per container.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Instant};
 
 use api::Memory;
 use bollard::{
@@ -10,11 +10,13 @@ use bollard::{
 };
 use parking_lot::Mutex;
 
-use super::{Connection, containers::label, labels};
+use super::{
+    Connection,
+    containers::label,
+    kills::{KILLED, KillLog, Signs},
+    labels,
+};
 use crate::engine::ExitInfo;
-
-/// The exit code of a program that was killed with SIGKILL.
-pub(super) const KILLED: i64 = 137;
 
 /// The cached exit details of existing containers.
 #[derive(Debug, Default)]
@@ -37,6 +39,7 @@ impl ExitCache {
         &self,
         connection: &Connection,
         container: &ContainerSummary,
+        kills: &KillLog,
     ) -> Result<ExitInfo, Error> {
         let id = container.id.as_deref().unwrap_or_default();
         if let Some(cached) = self.0.lock().get(id) {
@@ -56,13 +59,19 @@ impl ExitCache {
         // In a recycled sandbox, Docker's flag may stem from an earlier function.
         let is_flag_relevant = tag.is_none() || state.exit_code == Some(KILLED);
         let last_output = connection.logs.last_output(id, tag).await;
+        let signs = Signs {
+            code: state.exit_code.unwrap_or(-1),
+            is_flagged: is_flag_relevant && state.oom_killed == Some(true),
+            lost_function: function_was_killed(&last_output),
+        };
+        let exhausted = kills.cause(signs, Instant::now());
         let exit = ExitInfo {
             code: state
                 .exit_code
                 .and_then(|code| i32::try_from(code).ok())
                 .unwrap_or(-1),
-            out_of_memory: (is_flag_relevant && state.oom_killed == Some(true))
-                || (limit.is_some() && function_was_killed(&last_output)),
+            out_of_memory: exhausted.is_some(),
+            exhausted: exhausted.unwrap_or_default(),
             memory_limit: limit.map(Memory::from_bytes),
             last_output,
             had_init: host.init == Some(true),
@@ -72,9 +81,8 @@ impl ExitCache {
     }
 }
 
-/// Returns whether the output ends with the watchdog's report that the function was killed. If the replica should be
-/// running, only the kernel's out-of-memory killer does that. Docker itself detects such a kill only if the kernel
-/// notifies it before the container exits.
+/// Returns whether the output ends with the watchdog's report that the function was killed. Docker itself detects a
+/// kill only if the kernel notifies it before the container exits.
 fn function_was_killed(last_output: &str) -> bool {
     last_output.ends_with("Forked function has terminated: signal: killed")
 }

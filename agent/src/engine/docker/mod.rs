@@ -37,6 +37,7 @@ mod health_check;
 mod host;
 mod host_firewall;
 mod images;
+mod kills;
 pub mod labels;
 mod listing;
 mod log_shares;
@@ -160,6 +161,8 @@ pub struct DockerEngine {
     listing: Listing,
     exits: ExitCache,
     peaks: peaks::PeakLog,
+    kills: kills::KillLog,
+    app_kills: apps::KillCache,
     upstreams: Upstreams,
     replaced_watchdogs: ReplacedWatchdogs,
     start_queue: StartQueue,
@@ -227,7 +230,9 @@ impl DockerEngine {
             connection: Mutex::default(),
             listing: Listing::default(),
             exits: ExitCache::default(),
-            peaks: peaks::PeakLog::default(),
+            peaks: peaks::PeakLog::new(cgroups.clone()),
+            kills: kills::KillLog::new(cgroups.clone()),
+            app_kills: apps::KillCache::default(),
             upstreams: Upstreams::default(),
             replaced_watchdogs: ReplacedWatchdogs::default(),
             start_queue: StartQueue::new(),
@@ -376,6 +381,7 @@ impl Engine for DockerEngine {
         }
         self.exits.keep_only(&containers);
         self.peaks.keep_only(&containers);
+        self.kills.update(Instant::now());
         self.upstreams.keep_only(&containers);
         self.sandboxes.observe(&containers);
         self.log_shares.watch(&connection.docker, &containers);
@@ -566,13 +572,15 @@ impl Engine for DockerEngine {
     }
 
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {
+        self.kills.update(Instant::now());
+        let traffic = self.peaks.disk_traffic();
         let measured = |(replica, run): (&ReplicaId, &String)| {
             let mut measured = usage::of(&self.cgroups, run)?;
             measured.cpu_time = measured
                 .cpu_time
                 .saturating_sub(self.sandboxes.earlier_cpu_time(run)?);
             let container = run.split(' ').next()?;
-            (measured.peak, measured.was_killed) = self.peaks.measure(&self.cgroups, container);
+            (measured.peak, measured.was_killed) = self.peaks.measure(container, traffic);
             Some((*replica, measured))
         };
         runs.iter().filter_map(measured).collect()

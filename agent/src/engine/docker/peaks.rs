@@ -3,7 +3,7 @@
 
 use std::{
     collections::HashMap,
-    fs::{self, File},
+    fs::File,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
 };
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::{
     cgroups::Cgroups,
-    usage::{entry, read_number},
+    usage::{entry, read_number, read_text},
 };
 
 const MARK_V1: &str = "memory.max_usage_in_bytes";
@@ -33,9 +33,18 @@ struct Counters {
     limit_hits: u64,
 }
 
+impl Counters {
+    /// Returns the part of `used` that does not count, which is mostly cached files.
+    fn cached(&self) -> u64 {
+        self.used.saturating_sub(self.held)
+    }
+}
+
 #[derive(Debug, Default)]
 struct Record {
     counters: Counters,
+    /// The [`PeakLog::disk_traffic`] just before `counters` were read.
+    traffic: u64,
     /// The file with the high-water mark, if it is writable. With cgroup v2, a reset applies only to this handle.
     mark: Option<File>,
     /// A kill follows the hit that caused it, so a reading can fall between the two.
@@ -62,13 +71,40 @@ impl Record {
 }
 
 /// The last reading of each container, by its id.
-#[derive(Debug, Default)]
-pub(super) struct PeakLog(Mutex<HashMap<String, Record>>);
+#[derive(Debug)]
+pub(super) struct PeakLog {
+    cgroups: Cgroups,
+    records: Mutex<HashMap<String, Record>>,
+}
 
 impl PeakLog {
+    pub(super) fn new(cgroups: Cgroups) -> Self {
+        Self {
+            cgroups,
+            records: Mutex::default(),
+        }
+    }
+
+    /// Returns the bytes that have entered the machine's file cache from disks or on their way there. They include files that
+    /// were deleted before they were written out, which no counter of a control group does. Files in memory do not count.
+    pub(super) fn disk_traffic(&self) -> u64 {
+        let machine = read_text(&self.cgroups.vmstat);
+        let [written_pages, read_kib] = ["nr_dirtied", "pgpgin"].map(|key| entry(&machine, key).unwrap_or(0));
+        written_pages * rustix::param::page_size() as u64 + read_kib * 1024
+    }
+
     /// Counts all that has happened in a container that has just been started.
     pub(super) fn begin(&self, id: &str) {
-        self.0.lock().insert(id.to_owned(), Record::default());
+        let record = Record {
+            traffic: self.disk_traffic(),
+            ..Record::default()
+        };
+        self.records.lock().insert(id.to_owned(), record);
+    }
+
+    /// Disregards all that has happened in a container so far.
+    pub(super) fn skip(&self, id: &str) {
+        self.measure(id, self.disk_traffic());
     }
 
     pub(super) fn keep_only(&self, containers: &[ContainerSummary]) {
@@ -77,18 +113,19 @@ impl PeakLog {
                 .iter()
                 .any(|container| container.id.as_ref() == Some(id))
         };
-        self.0.lock().retain(|id, _| exists(id));
+        self.records.lock().retain(|id, _| exists(id));
     }
 
     /// Returns the peak of the container `id` since the last call, and whether it has lost a process to the node's lack of
-    /// memory.
-    pub(super) fn measure(&self, cgroups: &Cgroups, id: &str) -> (Memory, bool) {
-        let Some((now, mark_file)) = read(cgroups, id) else {
+    /// memory. `traffic` is the latest [`PeakLog::disk_traffic`].
+    pub(super) fn measure(&self, id: &str, traffic: u64) -> (Memory, bool) {
+        let Some((now, mark_file)) = read(&self.cgroups, id) else {
             return Default::default();
         };
-        let mut records = self.0.lock();
+        let mut records = self.records.lock();
         let first = Record {
             counters: now,
+            traffic,
             ..Record::default()
         };
         let record = records.entry(id.to_owned()).or_insert(first);
@@ -96,10 +133,15 @@ impl PeakLog {
         let before = std::mem::replace(&mut record.counters, now);
         let has_hit_limit = now.limit_hits > before.limit_hits;
         let is_own_fault = std::mem::replace(&mut record.has_just_hit_limit, has_hit_limit) || has_hit_limit;
-        // A call may have come and gone since the last reading. The files that it cached are probably still there.
-        let freed = mark.unwrap_or(0).saturating_sub(now.used);
+        let earlier_traffic = std::mem::replace(&mut record.traffic, traffic);
+        // A call may have come and gone since the last reading. The mark includes the files that were cached at that
+        // moment, which may have been dropped or deleted since, so only the part that files cannot explain counts.
+        let passed = mark.filter(|mark| *mark > now.used).map(|mark| {
+            let added = self.disk_traffic().saturating_sub(earlier_traffic);
+            mark.saturating_sub(now.cached().max(before.cached() + added))
+        });
         (
-            Memory::from_bytes(now.held + freed),
+            Memory::from_bytes(now.held.max(passed.unwrap_or(0))),
             now.kills > before.kills && !is_own_fault,
         )
     }
@@ -142,13 +184,22 @@ fn read_v1(group: &Path) -> Option<Counters> {
     })
 }
 
-fn read_text(file: &Path) -> String {
-    fs::read_to_string(file).unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    fn new_log() -> (PeakLog, tempfile::TempDir) {
+        let root = tempfile::tempdir().unwrap();
+        let cgroups = Cgroups {
+            vmstat: root.path().join("vmstat"),
+            ..Cgroups::new(root.path())
+        };
+        (PeakLog::new(cgroups), root)
+    }
 
     /// Writes the files of a cgroup v2 group that holds 10 bytes and has 5 cached, and measures it.
     fn measure(log: &PeakLog, root: &Path, high_water: u64, limit_hits: u64, kills: u64) -> (u64, bool) {
@@ -165,13 +216,13 @@ mod tests {
         ] {
             fs::write(group.join(file), text).unwrap();
         }
-        let (peak, was_killed) = log.measure(&Cgroups::new(root), "c0ffee");
+        let (peak, was_killed) = log.measure("c0ffee", 0);
         (peak.bytes(), was_killed)
     }
 
     #[test]
     fn each_peak_between_two_readings_counts() {
-        let (log, root) = (PeakLog::default(), tempfile::tempdir().unwrap());
+        let (log, root) = new_log();
         assert_eq!(
             measure(&log, root.path(), 50, 0, 3),
             (10, false),
@@ -184,10 +235,62 @@ mod tests {
 
     #[test]
     fn a_kill_at_the_container_s_own_limit_is_not_the_node_s() {
-        let (log, root) = (PeakLog::default(), tempfile::tempdir().unwrap());
+        let (log, root) = new_log();
         log.begin("c0ffee");
         let kills = [(1, 1), (2, 1), (2, 2), (2, 2), (2, 3)]
             .map(|(hits, kills)| measure(&log, root.path(), 15, hits, kills).1);
         assert_eq!(kills, [false, false, false, false, true]);
+    }
+
+    /// Measures a container that holds 1 MiB, with both versions of control groups. Each reading has the MiB that it has
+    /// cached, its mark, and the MiB that the machine has written to and read from disks so far.
+    fn peaks(readings: &[[u64; 4]]) -> Vec<u64> {
+        let v1 = [
+            "memory/docker/c0ffee",
+            "memory.usage_in_bytes",
+            MARK_V1,
+            "total_rss",
+        ];
+        let v2 = ["docker/c0ffee", "memory.current", MARK_V2, "anon"];
+        let [v1, v2] = [v1, v2].map(|[group, used_file, mark_file, key]| {
+            let (log, root) = new_log();
+            let group = root.path().join(group);
+            fs::create_dir_all(&group).unwrap();
+            fs::write(group.join("memory.stat"), format!("{key} {MIB}\n")).unwrap();
+            log.begin("c0ffee");
+            let peaks = readings.iter().map(|[cached, mark, written, read]| {
+                let pages = written * MIB / rustix::param::page_size() as u64;
+                let machine = format!("nr_dirtied {pages}\npgpgin {}\n", read * 1024);
+                fs::write(&log.cgroups.vmstat, machine).unwrap();
+                fs::write(group.join(used_file), ((cached + 1) * MIB).to_string()).unwrap();
+                fs::write(group.join(mark_file), (mark * MIB).to_string()).unwrap();
+                log.measure("c0ffee", log.disk_traffic()).0.bytes() / MIB
+            });
+            peaks.collect::<Vec<_>>()
+        });
+        assert_eq!(v1, v2);
+        v2
+    }
+
+    #[test]
+    fn cached_files_are_no_peak_even_if_they_have_gone() {
+        assert_eq!(peaks(&[[0, 339, 338, 0]]), [1], "written and deleted at once");
+        assert_eq!(
+            peaks(&[[200, 201, 200, 0], [0, 339, 338, 0]]),
+            [1, 1],
+            "written slowly"
+        );
+        assert_eq!(
+            peaks(&[[338, 339, 0, 338], [0, 339, 0, 338]]),
+            [1, 1],
+            "dropped later"
+        );
+        assert_eq!(peaks(&[[0, 339, 0, 338]]), [1], "read and dropped at once");
+    }
+
+    #[test]
+    fn memory_that_a_short_call_freed_counts_beside_its_files() {
+        assert_eq!(peaks(&[[0, 180, 100, 0], [0, 80, 100, 0]]), [80, 80]);
+        assert_eq!(peaks(&[[20, 100, 0, 20]]), [80]);
     }
 }

@@ -24,9 +24,9 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     connect, create,
-    ending::KILLED,
     host_firewall::is_listening,
     images::{BuiltinImages, arrivals::Arrivals, card::python_binds, inspect},
+    kills::KILLED,
     labels,
     logs::{FoundStopped, LogReader},
     network,

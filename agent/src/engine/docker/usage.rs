@@ -73,6 +73,11 @@ pub(super) fn read_number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
+/// Returns the text of a file, which is empty if it cannot be read.
+pub(super) fn read_text(file: &Path) -> String {
+    fs::read_to_string(file).unwrap_or_default()
+}
+
 fn read_entry(file: &Path, key: &str) -> Option<u64> {
     entry(&fs::read_to_string(file).ok()?, key)
 }

@@ -38,9 +38,9 @@ use rustix::{
 use tokio::{net::TcpListener, sync::Notify};
 
 use super::{
-    CallerIdentity, Engine, EngineError, EngineFacts, ExitInfo, LogSelection, Measured, ObservedReplica,
-    OutputLine, PACKAGES, Progress, SOURCE_MAX_OPEN_FILES, State, Step, UNLOAD_GRACE, egress, last_output,
-    packages_for,
+    CallerIdentity, Engine, EngineError, EngineFacts, Exhausted, ExitInfo, LogSelection, Measured,
+    ObservedReplica, OutputLine, PACKAGES, Progress, SOURCE_MAX_OPEN_FILES, State, Step, UNLOAD_GRACE,
+    egress, last_output, packages_for,
 };
 use crate::{
     images::builtin::{self, Builtins, Programs},
@@ -447,6 +447,7 @@ impl Replica {
                 // The kernel does not kill a process for exceeding its memory rlimit, so the allocator's error message
                 // is the only sign that it ran out of memory.
                 out_of_memory: self.memory_limit.is_some() && last_output.contains("memory allocation of"),
+                exhausted: Exhausted::Limit,
                 code,
                 memory_limit: self.memory_limit,
                 last_output,

@@ -264,6 +264,7 @@ fn an_oom_kill_is_distinguished_from_a_crash() {
         world.run(start(R1, greedy)).await;
         let ending = world.wait_for_exit(R1).await;
         assert!(ending.out_of_memory, "{ending:?}");
+        assert_ne!(ending.exhausted, agent::engine::Exhausted::Node);
         assert_eq!(ending.memory_limit, Some(Memory::from_mib(16)));
     });
 }

@@ -25,8 +25,11 @@ pub(super) fn table(memory: &MemoryUse, holders: &[MemoryHolder]) -> Table {
     ] {
         table.row([title.into(), human::bytes(bytes).into()]);
         for holder in holders.iter().filter(|holder| Some(holder.part) == part) {
+            let note = holder
+                .requested_bytes
+                .map(|bytes| format!(" (requests {})", human::bytes(bytes)));
             table.row([
-                format!("- {}", holder.name).into(),
+                format!("- {}{}", holder.name, note.unwrap_or_default()).into(),
                 human::bytes(holder.bytes).into(),
             ]);
         }

@@ -23,6 +23,8 @@ pub(crate) struct Footprint<'a> {
     pub(crate) request: Amounts,
     /// The recent peak of its version. Only the soft rules use it, which never keep a function from its minimum.
     pub(crate) peak: Memory,
+    /// The part of `peak` that it has not used lately. In a reservation, only the function's other replicas leave it free.
+    pub(crate) dormant: Memory,
     /// Whether the replica belongs in the node's cache. Otherwise it needs a reservation.
     pub(crate) may_sleep: bool,
     /// The size of the code, data and secrets, which stay in memory while the replica is unloaded.
@@ -46,6 +48,7 @@ impl<'a> Footprint<'a> {
             name: &spec.name,
             request: amounts::request(spec),
             peak: Memory::ZERO,
+            dormant: Memory::ZERO,
             may_sleep: state.idle_limit(spec).is_some(),
             file_bytes: sizes.map(|bytes| bytes.max(1).next_multiple_of(PAGE_BYTES)).sum(),
             is_leaving: false,
@@ -55,6 +58,15 @@ impl<'a> Footprint<'a> {
     /// Returns the larger of the request and the peak.
     pub(crate) fn charge(&self) -> Memory {
         self.request.memory.max(self.peak)
+    }
+
+    /// Returns the part of the charge that other functions cannot have while the replica is loaded.
+    pub(crate) fn held(&self) -> Memory {
+        if self.may_sleep {
+            self.charge()
+        } else {
+            self.request.memory.max(self.peak.saturating_sub(self.dormant))
+        }
     }
 }
 
@@ -86,6 +98,7 @@ pub(crate) struct Room<'a> {
     cached: Tally,
     /// Has an entry for each namespace with a replica that may sleep.
     pub(super) namespaces: BTreeMap<&'a str, Tally>,
+    /// The cached replicas of each function, or the dormant part of its reservations' peaks.
     functions: BTreeMap<&'a FunctionName, Tally>,
 }
 
@@ -118,13 +131,19 @@ impl<'a> Room<'a> {
         amounts: fn(Amounts, Amounts) -> Amounts,
         numbers: fn(u64, u64) -> u64,
     ) {
-        let overuse = Amounts {
-            memory: replica.peak.saturating_sub(replica.request.memory),
+        let of_memory = |memory| Amounts {
+            memory,
             ..Amounts::default()
         };
+        let overuse = of_memory(replica.held().saturating_sub(replica.request.memory));
         if !replica.may_sleep {
             self.reserved = amounts(self.reserved, replica.request);
             self.overuse = amounts(self.overuse, overuse);
+            let dormant = replica.charge().saturating_sub(replica.held());
+            if dormant > Memory::ZERO {
+                let function = self.functions.entry(replica.name).or_default();
+                function.overuse = amounts(function.overuse, of_memory(dormant));
+            }
         } else if !replica.is_leaving {
             let namespace = self.namespaces.entry(replica.name.namespace()).or_default();
             let function = self.functions.entry(replica.name).or_default();
@@ -163,8 +182,7 @@ impl<'a> Room<'a> {
     /// Returns the amount by which the charges would overfill the node with `replica`, beside the reservations and the
     /// function's other replicas. An excess of requests alone does not count, because other rules allow or refuse that.
     pub(crate) fn overfill(&self, replica: &Footprint<'_>) -> Memory {
-        let siblings = self.functions.get(replica.name).filter(|_| replica.may_sleep);
-        let siblings = siblings.copied().unwrap_or_default();
+        let siblings = self.functions.get(replica.name).copied().unwrap_or_default();
         let own = replica.peak.saturating_sub(replica.request.memory);
         let overuse: Memory = [own, siblings.overuse.memory, self.overuse.memory, self.withheld]
             .into_iter()

@@ -4,7 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use api::{FunctionName, Memory, NodeId, ReplicaId, leader::sync::SyncRequest, memory::Peak};
+use api::{
+    FunctionName, Memory, NodeId, ReplicaId,
+    leader::sync::SyncRequest,
+    memory::{Peak, RecentPeak, tuning::REPORTED_PEAK_WINDOW},
+};
 
 use crate::{state::State, time::Moment};
 
@@ -16,7 +20,7 @@ pub struct Peaks(BTreeMap<FunctionName, Versions>);
 struct Versions {
     /// The version of the source code that was measured.
     source: Option<u64>,
-    peaks: BTreeMap<u64, Peak>,
+    peaks: BTreeMap<u64, (Peak, RecentPeak)>,
 }
 
 fn source(state: &State, name: &FunctionName) -> Option<u64> {
@@ -35,7 +39,14 @@ impl Peaks {
     /// Returns the peak of a version, or zero if none above its request is known.
     pub(crate) fn of(&self, name: &FunctionName, version: u64) -> Memory {
         let peak = self.0.get(name).and_then(|versions| versions.peaks.get(&version));
-        peak.map(Peak::get).unwrap_or_default()
+        peak.map(|(peak, _)| peak.get()).unwrap_or_default()
+    }
+
+    /// Returns the part of that peak that nodes no longer report. A reservation does not keep it from other functions.
+    pub(crate) fn dormant(&self, name: &FunctionName, version: u64) -> Memory {
+        let peak = self.0.get(name).and_then(|versions| versions.peaks.get(&version));
+        let dormant = peak.and_then(|(peak, reported)| Some(peak.get().saturating_sub(reported.get()?)));
+        dormant.unwrap_or_default()
     }
 
     /// Returns the known peaks of the replicas on `node`.
@@ -76,11 +87,10 @@ impl Peaks {
             let versions = self.0.entry(replica.function.clone()).or_default();
             versions.source = source(state, &replica.function);
             let used = report.peaks.get(id).copied().unwrap_or_default();
-            versions.peaks.entry(replica.version).or_default().record(
-                used,
-                has_worked,
-                now.since(Moment::default()),
-            );
+            let (peak, reported) = versions.peaks.entry(replica.version).or_default();
+            let now = now.since(Moment::default());
+            peak.record(used, has_worked, now);
+            reported.record(used, REPORTED_PEAK_WINDOW, now);
         }
     }
 
@@ -92,7 +102,7 @@ impl Peaks {
             let exists = |version: u64| function.is_some_and(|function| function.spec_of(version).is_some());
             versions
                 .peaks
-                .retain(|version, peak| exists(*version) && peak.get() > Memory::ZERO);
+                .retain(|version, (peak, _)| exists(*version) && peak.get() > Memory::ZERO);
             !versions.peaks.is_empty()
         });
     }

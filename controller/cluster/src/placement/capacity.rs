@@ -7,7 +7,7 @@ use api::{Memory, NodeId, memory::MemoryAccount};
 pub use crate::memory::amounts::{Amounts, for_replicas, request};
 use crate::{
     memory::{Footprint, Room},
-    nodes::reports::Reports,
+    nodes::{peaks::Peaks, reports::Reports},
     placement::Replica,
     state::State,
 };
@@ -50,6 +50,7 @@ pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint
             name: &replica.function,
             request: stored,
             peak: Memory::ZERO,
+            dormant: Memory::ZERO,
             may_sleep: false,
             file_bytes: 0,
             is_leaving: true,
@@ -62,6 +63,20 @@ pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint
         footprint.request = stored;
     }
     footprint
+}
+
+/// Like [`footprint`], with the replica's peak.
+pub(crate) fn measured<'a>(state: &'a State, peaks: &Peaks, replica: &'a Replica) -> Footprint<'a> {
+    Footprint {
+        peak: peaks.of(&replica.function, replica.version),
+        dormant: peaks.dormant(&replica.function, replica.version),
+        ..footprint(state, replica)
+    }
+}
+
+/// Returns the memory that is set aside for `replica` while it is loaded.
+pub(crate) fn charge(state: &State, reports: &Reports, replica: &Replica) -> Memory {
+    measured(state, &reports.peaks, replica).held()
 }
 
 /// Returns the room on `node`, counting the replicas for which `counts` is true.
@@ -88,8 +103,7 @@ pub fn account(state: &State, reports: &Reports, node: NodeId) -> MemoryAccount 
     let overuse = reserved
         .filter(|(_, replica)| !state.is_cached(replica))
         .map(|(_, replica)| {
-            let peak = reports.peaks.of(&replica.function, replica.version);
-            peak.saturating_sub(footprint(state, replica).request.memory)
+            charge(state, reports, replica).saturating_sub(footprint(state, replica).request.memory)
         });
     MemoryAccount {
         reserved: placed.reserved.saturating_add(overuse.sum()),

@@ -29,7 +29,7 @@ pub(super) fn account(state: &State, memory: &LeaderMemory, node: NodeId) -> Mem
     account
 }
 
-/// Returns the requests of the apps, the reservations and the loaded replicas.
+/// Returns the memory of the apps, the reservations and the loaded replicas.
 pub(super) fn requested(account: MemoryAccount) -> Memory {
     [account.apps, account.reserved, account.busy, account.idle]
         .into_iter()
@@ -54,11 +54,12 @@ pub fn memory_holders(state: &State, memory: &LeaderMemory, node: NodeId, user: 
     if residence::report(state, memory, node).is_none() {
         return Vec::new();
     }
-    let mut sums: BTreeMap<(MemoryPart, String), u64> = BTreeMap::new();
+    let mut sums: BTreeMap<(MemoryPart, String), (u64, u64)> = BTreeMap::new();
     if Audience::Admins.includes(state, user) {
         for (name, app) in state.apps().iter().filter(|(_, app)| !app.stopped) {
             if app.home.node == node || app.moving().is_some_and(|transfer| transfer.to.node == node) {
-                sums.insert((MemoryPart::Apps, name.to_owned()), app.outline.memory.bytes());
+                let bytes = app.outline.memory.bytes();
+                sums.insert((MemoryPart::Apps, name.to_owned()), (bytes, bytes));
             }
         }
     }
@@ -72,13 +73,19 @@ pub fn memory_holders(state: &State, memory: &LeaderMemory, node: NodeId, user: 
         };
         // A removed function may have been private.
         if state.function(&replica.function).is_some() && may_view_function(state, user, &replica.function) {
-            let sum = sums.entry((part, replica.function.to_string())).or_default();
-            *sum = sum.saturating_add(residence::request(state, replica).bytes());
+            let (charged, requested) = sums.entry((part, replica.function.to_string())).or_default();
+            *charged = charged.saturating_add(capacity::charge(state, &memory.reports, replica).bytes());
+            *requested = requested.saturating_add(residence::request(state, replica).bytes());
         }
     }
     let mut holders: Vec<_> = sums
         .into_iter()
-        .map(|((part, name), bytes)| MemoryHolder { name, part, bytes })
+        .map(|((part, name), (bytes, requested))| MemoryHolder {
+            name,
+            part,
+            bytes,
+            requested_bytes: (requested < bytes).then_some(requested),
+        })
         .collect();
     holders.sort_by_key(|holder| Reverse(holder.bytes));
     holders

@@ -100,6 +100,16 @@ pub(super) fn low_memory(row: Row) -> Cleared {
     owner.sees_it_clear()
 }
 
+pub(super) fn greedy_function(row: Row) -> Cleared {
+    let mut owner = start(row, 1);
+    owner.pis.set_peak(0, 800);
+    owner.request("POST", "/system/functions", &env(1));
+    assert!(owner.sees_problem()["title"].to_string().contains("env"));
+    let sleeper = json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.zero": "true"}});
+    owner.request("PUT", "/system/functions", &sleeper);
+    owner.sees_it_clear()
+}
+
 pub(super) fn mistake_in_settings(row: Row) -> Cleared {
     const MISTAKE: &str = "light = 'disco'\n";
     let mut owner = start(row, 1);

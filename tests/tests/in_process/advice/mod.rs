@@ -21,6 +21,7 @@ tests::advice_table! {
     machine::overheating,             Heat,                 1, "Add a heat sink or a fan";
     machine::low_memory,              Memory,               1, "Scale down its functions";
     machine::no_memory_limits,        MemoryLimitsOff,      1, "Add `cgroup_enable=memory`";
+    machine::greedy_function,         MemoryOverused,       1, "Let it sleep";
     machine::bad_cable,               NetworkSlow,          1, "Try another cable";
     machine::crowded_wifi,            AccessPointFull,      1, "use a Wi-Fi router";
     machine::duplicate_address,       AddressInUse,         1, "Give each Pi its own address";

@@ -14,7 +14,7 @@ use std::{
     collections::{BTreeMap, HashMap},
     future::ready,
     net::IpAddr,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use api::{
@@ -32,20 +32,26 @@ use bollard::{
     },
 };
 use futures_util::{StreamExt as _, stream::BoxStream};
+use parking_lot::Mutex;
 
 use super::{
     Connection, DockerEngine,
     client::{ignore_statuses, start_failed, status},
     images::{self, pinned::RequestedImage},
+    kills::Signs,
     labels,
 };
-use crate::engine::{EngineError, LogSelection, OutputLine, Progress, last_output};
+use crate::engine::{EngineError, Exhausted, LogSelection, OutputLine, Progress, last_output};
 pub(crate) use create::{Bind, NET_RAW, NewContainer};
 pub(crate) use exec::{Attached, Process};
 pub(crate) use tool::Tool;
 
 /// The default grace period for stopping a service. Its Compose file can override this.
 const DEFAULT_GRACE: Duration = Duration::from_secs(10);
+
+/// The start time of each killed container's last run, and what ended it. That can be found out only for a short time.
+#[derive(Debug, Default)]
+pub(super) struct KillCache(Mutex<HashMap<String, (String, Option<Exhausted>)>>);
 
 /// A container of an app.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,7 +83,8 @@ pub(crate) enum ContainerState {
     Paused,
     Exited {
         code: i64,
-        out_of_memory: bool,
+        /// The memory whose lack got it killed.
+        exhausted: Option<Exhausted>,
         /// Whether the kernel could not run its program.
         has_wrong_format: bool,
     },
@@ -160,6 +167,7 @@ impl DockerEngine {
                 Err(error) => return Err(self.app_error(error)),
             }
         }
+        self.explain_kills(&mut containers, copy.is_none());
         for container in &mut containers {
             // Container runtimes exit with 1 or 255 in that case, and shells with 126.
             if let ContainerState::Exited {
@@ -173,6 +181,34 @@ impl DockerEngine {
             }
         }
         Ok(containers)
+    }
+
+    /// Replaces Docker's verdict on the exited `containers` with the kernel's. `is_complete` is whether they are all there
+    /// are.
+    fn explain_kills(&self, containers: &mut [AppContainer], is_complete: bool) {
+        let (mut known, now) = (self.app_kills.0.lock(), Instant::now());
+        if is_complete {
+            known.retain(|id, _| containers.iter().any(|container| container.id == *id));
+        }
+        for container in containers {
+            let ContainerState::Exited { code, exhausted, .. } = &mut container.state else {
+                continue;
+            };
+            let signs = Signs {
+                code: *code,
+                is_flagged: exhausted.is_some(),
+                lost_function: false,
+            };
+            if signs.are_suspect() {
+                let (started_at, cause) = known.entry(container.id.clone()).or_default();
+                if *started_at != container.started_at {
+                    started_at.clone_from(&container.started_at);
+                    *cause = self.kills.cause(signs, now);
+                }
+                *exhausted = *cause;
+            }
+        }
+        self.kills.update(now);
     }
 
     /// Yields whenever a container of an app exits or changes its health. Ends if the connection to Docker is lost.
@@ -453,7 +489,7 @@ fn parse_container(id: String, details: ContainerInspectResponse, bramble: &str)
             _ if started_at.starts_with("0001") => ContainerState::Created,
             _ => ContainerState::Exited {
                 code: state.exit_code.unwrap_or(-1),
-                out_of_memory: state.oom_killed == Some(true),
+                exhausted: (state.oom_killed == Some(true)).then_some(Exhausted::Unknown),
                 has_wrong_format: false,
             },
         },

@@ -145,7 +145,7 @@ impl DockerEngine {
         let mut assignment = self.assignment(labels, desired);
         let (function, container) = (desired.spec.name.clone(), sandbox.container.clone());
         // Earlier peaks and kills are not this function's.
-        self.peaks.measure(&self.cgroups, &container);
+        self.peaks.skip(&container);
         // Register the function's address now, because the function may use the key-value store before the containers
         // are next listed.
         if vacant.namespace.is_some() {

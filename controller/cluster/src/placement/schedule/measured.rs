@@ -36,10 +36,7 @@ impl<'a> Draft<'a> {
 
     /// Returns the demands of `replica`, with its peak.
     pub(crate) fn footprint(&self, replica: &'a Replica) -> Footprint<'a> {
-        Footprint {
-            peak: self.peaks.of(&replica.function, replica.version),
-            ..capacity::footprint(self.state, replica)
-        }
+        capacity::measured(self.state, &self.peaks, replica)
     }
 
     /// Returns the demands of a new replica of `spec`, with its peak if it is the version that should be running.

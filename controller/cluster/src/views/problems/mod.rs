@@ -3,6 +3,7 @@
 mod apps;
 mod cards;
 mod nodes;
+mod overuse;
 mod protection;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,7 @@ impl Evidence<'_> {
         let mut survey = Survey::default();
         nodes::check(self, &mut survey);
         workloads::check(self, &mut survey);
+        overuse::check(self, &mut survey);
         protection::check(self, &mut survey);
         upkeep::check(self, &mut survey);
         apps::check(self, &mut survey);

@@ -285,3 +285,70 @@ fn only_admins_see_problems_with_settings() {
         [2, 1]
     );
 }
+
+/// Lets Pi 1 report that `echo` has used `mib`, and returns the problems that are then listed.
+fn after_peak(fixture: &mut Fixture, mib: u32, seconds: u64) -> Vec<ListedProblem> {
+    let greedy = crate::testing::name("echo");
+    let replicas = fixture.world.state.replicas_of(&greedy);
+    let memory = MemoryReport {
+        peaks: replicas.map(|(id, _)| (id, api::Memory::from_mib(mib))).collect(),
+        ..MemoryReport::default()
+    };
+    for _ in 0..seconds / 2 {
+        fixture
+            .receive_report(1, |report| report.memory = Some(memory.clone()))
+            .after(2);
+    }
+    let state = &fixture.world.state;
+    list(
+        state,
+        &current(state, fixture.survey(), &fixture.tracker),
+        "teacher",
+    )
+    .problems
+}
+
+#[test]
+fn measured_reservation_is_shown_and_named_while_it_leaves_no_room() {
+    let world = bramble().node(1, 362).user("teacher", Role::Admin, None);
+    let mut fixture = Fixture::new(world.deployed("echo").settled());
+    let shown = |fixture: &Fixture| {
+        let (state, memory) = (&fixture.world.state, &fixture.memory);
+        let uses = crate::views::nodes(state, memory)[0].memory_use.unwrap();
+        let holder = crate::views::memory_holders(state, memory, pi(1), "teacher").remove(0);
+        assert_eq!(holder.bytes, uses.reserved_bytes);
+        (
+            holder.bytes >> 20,
+            holder.requested_bytes.map(|bytes| bytes >> 20),
+        )
+    };
+    assert!(
+        after_peak(&mut fixture, 100, 60).is_empty(),
+        "others still have room"
+    );
+
+    let problems = after_peak(&mut fixture, 344, 60);
+    assert_eq!(problems[0].details.id, "memory-overused:echo.openfaas-fn");
+    assert!(problems[0].details.text.contains("344 MiB"), "{problems:?}");
+    assert_eq!(shown(&fixture), (344, Some(64)));
+
+    assert!(after_peak(&mut fixture, 0, 60).is_empty());
+    assert_eq!(shown(&fixture), (64, None));
+}
+
+#[test]
+fn dormant_peak_makes_room_for_other_functions_but_not_for_more_of_its_own_replicas() {
+    use crate::placement::schedule::{Draft, PlacementRequest};
+    let world = bramble().node(1, 362).user("teacher", Role::Admin, None);
+    let mut fixture = Fixture::new(world.deployed("echo").deployed("env").settled());
+    let can_scale = |fixture: &Fixture| {
+        let draft = Draft::from_reports(&fixture.world.state, &fixture.memory.reports);
+        let functions = fixture.world.state.functions().values();
+        let refusals = functions.map(|function| draft.refusals_of_extra(PlacementRequest::of(function)));
+        refusals.map(|refusals| refusals.is_empty()).collect::<Vec<_>>()
+    };
+    after_peak(&mut fixture, 240, 60);
+    assert_eq!(can_scale(&fixture), [false, false]);
+    after_peak(&mut fixture, 0, 60);
+    assert_eq!(can_scale(&fixture), [false, true]);
+}

@@ -26,13 +26,13 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
 }
 
 /// Whether a function's failures are listed. Those of pupils are a normal part of a lesson, and may be private.
-fn is_listed(state: &State, name: &FunctionName) -> bool {
+pub(super) fn is_listed(state: &State, name: &FunctionName) -> bool {
     state.pupil(name.namespace()).is_none()
         && !is_private_function(state, name)
         && state.suspension(name).is_none()
 }
 
-fn function_problem(id: &str, name: &FunctionName, texts: [Message; 3]) -> Problem {
+pub(super) fn function_problem(id: &str, name: &FunctionName, texts: [Message; 3]) -> Problem {
     let link = format!("/ui/functions/{}/{}", name.namespace(), name.name());
     Problem {
         function: Some(name.clone()),
