@@ -49,11 +49,7 @@ pub fn awaits_trial(state: &State, ticket: &Ticket) -> bool {
 pub fn source_for_items(state: &State, ticket: &Ticket) -> Option<u64> {
     let function = state.function(&ticket.function)?;
     let version = callers_version(state, ticket).unwrap_or(function.target_version());
-    let saved = function.source_of(version)?.version;
     let is_rejected = version == function.version && function.active_fallback().is_some();
-    match function.fallback_code().filter(|_| is_rejected) {
-        // Once a run has written files, both have the same number, and asking for it would select the saved code.
-        Some(fallback) => (fallback.version != saved).then_some(fallback.version),
-        None => Some(saved),
-    }
+    let fallback = function.fallback_code().filter(|_| is_rejected);
+    Some(fallback.or(function.source_of(version))?.version)
 }
