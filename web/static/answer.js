@@ -3,6 +3,7 @@
 
 import { h } from "./dom.js";
 import { failureHeading, failureOf, failureView } from "./failure.js";
+import { indentJson } from "./indent-json.js";
 import { translate } from "./messages.js";
 import { bytes, milliseconds, pageOfPi } from "./format.js";
 import { preview } from "./preview.js";
@@ -61,14 +62,6 @@ function cut(text, isError) {
   return [pre, h("p", { class: "faint" }, t("answer.cut", { count: SHOWN_CHARACTERS }))];
 }
 
-function pretty(text) {
-  try {
-    return JSON.stringify(JSON.parse(text), null, 2);
-  } catch {
-    return null;
-  }
-}
-
 /** Two ways to look at one thing. */
 function either(first, one, second, other) {
   const buttons = [first, second].map((title, place) => h("button", { type: "button", "aria-pressed": String(place === 0) }, title));
@@ -101,7 +94,7 @@ async function shown(blob, { type, address, page, isError, messageId }) {
   if (page && (essence === "text/html" || essence === "application/xhtml+xml")) {
     return either(t("answer.preview"), preview(text, page), t("answer.text"), cut(text, isError));
   }
-  const neat = essence.endsWith("json") || /^\s*[[{]/.test(text) ? pretty(text) : null;
+  const neat = essence.endsWith("json") || /^\s*[[{]/.test(text) ? indentJson(text, SHOWN_CHARACTERS) : null;
   if (neat !== null && neat !== text.trim()) return either(t("answer.formatted"), cut(neat, isError), t("answer.as_sent"), cut(text, isError));
   return cut(await translate(text, messageId), isError);
 }
