@@ -90,6 +90,9 @@ const STATUS = {
 /** The status of a function or the phase of a replica in words, and its kind. */
 export const status = (name) => STATUS[name] ?? [name ?? "", "rest"];
 
+/** Like `status`, for a function's summary. A previous version that works must not hide that the latest one does not. */
+export const badgeOf = (fn) => (fn.falls_back && !["failing", "waiting"].includes(fn.status) ? [t("format.falls_back"), "warn"] : status(fn.status));
+
 /** What a function is called where those of a whole class stand together. */
 export const called = ({ name, pupil }) => (pupil ? t("format.by_pupil", { name, pupil: pupil.name }) : name);
 

@@ -45,7 +45,10 @@ export function handlerStyle({ name, namespace }, runtime, locked) {
     // The old replicas serve calls until they are replaced.
     /** @type {(placement: { replica: string, phase: string }) => boolean} */
     const isOld = ({ replica, phase }) => phase === "ready" && before.placements.some((/** @type {{ replica: string }} */ old) => old.replica === replica);
-    for (let polls = 0; polls < MAX_POLLS && (await get(path)).placements.some(isOld); polls += 1) {
+    for (let polls = 0; polls < MAX_POLLS; polls += 1) {
+      const { placements, fallback } = await get(path);
+      // They stay if the code cannot be loaded in this style, and Run then shows why.
+      if (fallback || !placements.some(isOld)) break;
       await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
     }
     notify(t("code.style_changed"));

@@ -5,7 +5,7 @@ import { Refusal, get } from "./api.js";
 import { t } from "./texts.js";
 
 /** @typedef {Record<string, string>} Files */
-/** @typedef {{ node: string, phase: string, source?: number, reason: string, reason_i18n?: { id: string } }} Placement */
+/** @typedef {{ node: string, phase: string, version: number, source?: number, reason: string, reason_i18n?: { id: string } }} Placement */
 
 const FILE = "requirements.txt";
 const POLL_MS = 500;
@@ -13,15 +13,38 @@ const MAX_POLLS = 1200;
 /** The ids of the reasons that a Pi reports when it cannot install packages. */
 const FAILURES = ["install-failed", "no-room-for-packages", "packages-not-locked", "wheel-unavailable"].map((name) => `replicas.${name}`);
 
+/** @param {Files} files */
+const hasPackages = (files) => "handler.py" in files && Boolean(files[FILE]?.trim());
+
 /**
  * Returns whether saving `after` may install packages, and shows that in the editor's status line.
  * @param {Files} before
  * @param {Files} after
  */
 export function announcePackages(before, after) {
-  const installs = "handler.py" in after && Boolean(after[FILE]?.trim()) && after[FILE] !== before[FILE];
+  const installs = hasPackages(after) && after[FILE] !== before[FILE];
   if (installs) say($("state"), t("packages.installing"));
   return installs;
+}
+
+/**
+ * Returns the replicas that have the latest settings, but not yet this `version` of the code.
+ * @param {{ name: string, namespace: string }} fn
+ * @param {number} version
+ */
+async function replicasBehind({ name, namespace }, version) {
+  /** @type {{ version: number, placements: Placement[] }} */
+  const latest = await get(`/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`);
+  return latest.placements.filter((placement) => placement.version === latest.version && (placement.source ?? 0) < version);
+}
+
+/**
+ * Returns whether code that was saved before the editor opened it may still be waiting for its packages.
+ * @param {{ name: string, namespace: string }} fn
+ * @param {{ version: number, files: Files }} code
+ */
+export async function awaitsPackages(fn, { version, files }) {
+  return hasPackages(files) && (await replicasBehind(fn, version).catch(() => [])).length > 0;
 }
 
 /**
@@ -30,14 +53,11 @@ export function announcePackages(before, after) {
  * @param {{ name: string, namespace: string }} fn
  * @param {number} version
  */
-export async function packagesInstalled({ name, namespace }, version) {
-  const path = `/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`;
+export async function packagesInstalled(fn, version) {
   for (let polls = 0; polls < MAX_POLLS; polls += 1) {
     say($("state"), t("packages.installing"));
     await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
-    /** @type {Placement[]} */
-    const placements = (await get(path)).placements;
-    const behind = placements.filter(({ source = 0 }) => source < version);
+    const behind = await replicasBehind(fn, version);
     const failed = behind.find(({ reason_i18n: reason }) => FAILURES.includes(reason?.id ?? ""));
     if (failed) throw new Refusal(0, t("packages.failed", { node: failed.node, reason: failed.reason }));
     if (!behind.some(({ phase }) => ["starting", "ready"].includes(phase))) return;

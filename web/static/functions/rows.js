@@ -2,24 +2,25 @@
 
 import { h, say, set } from "../dom.js";
 import { emblem } from "../emblem.js";
-import { DEFAULT_NAMESPACE, count, pageOf, rate, status } from "../format.js";
+import { DEFAULT_NAMESPACE, badgeOf, count, pageOf, rate } from "../format.js";
 import { t } from "../texts.js";
 
 /**
  * A function's summary, with `owner`: its pupil's name, or else its namespace.
  * @typedef {{ name: string, namespace: string, owner: string, image: string, status: string, sentence: string, error?: string,
  *   pupil?: { name: string, colour: number }, ready: number, replicas?: number, invocationCount?: number, rate: number,
- *   private?: boolean }} Listed
+ *   private?: boolean, falls_back?: boolean }} Listed
  */
 
 /** @param {Listed} fn */
 const ownerOf = ({ owner, namespace }) => (namespace === DEFAULT_NAMESPACE ? "" : owner);
 
 /**
- * Returns why a function is failing. One that has failed too rarely for that may still have an error.
+ * Returns why a function is failing, or why its previous version serves. One that has failed too rarely for that may still have an error.
  * @param {Listed} fn
  */
-function problemOf({ status: phase, error, sentence }) {
+function problemOf({ status: phase, error, sentence, falls_back: fallsBack }) {
+  if (fallsBack) return sentence;
   if (phase === "failing") return error ?? sentence;
   return error ? t("functions.last_error", { error }) : "";
 }
@@ -33,10 +34,10 @@ function problemOf({ status: phase, error, sentence }) {
 function updater(badge, figures, fillRest) {
   let shown = "";
   return (/** @type {Listed} */ fn) => {
-    const values = JSON.stringify([fn.owner, fn.image, fn.status, fn.sentence, fn.error, fn.ready, fn.replicas, fn.invocationCount, fn.rate]);
+    const values = JSON.stringify([fn.owner, fn.image, fn.status, fn.falls_back, fn.sentence, fn.error, fn.ready, fn.replicas, fn.invocationCount, fn.rate]);
     if (values === shown) return;
     shown = values;
-    const [text, kind] = status(fn.status);
+    const [text, kind] = badgeOf(fn);
     set(say(badge, text), "class", `status ${kind}`);
     [`${fn.ready}/${fn.replicas ?? 0}`, count(fn.invocationCount), rate(fn.rate)].forEach((figure, at) => say(figures[at], figure));
     fillRest(fn, problemOf(fn).replaceAll("`", ""));

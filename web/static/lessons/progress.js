@@ -11,7 +11,7 @@ import { t } from "../texts.js";
 /** @typedef {Record<string, Record<string, Result>>} Results By namespace, and then by function. */
 /**
  * @typedef {{ name: string, namespace: string, image: string, status: string, sentence: string, error?: string,
- *   invocationCount?: number, pupil?: object }} Summary
+ *   falls_back?: boolean, invocationCount?: number, pupil?: object }} Summary
  */
 /** @typedef {Summary & Result & { stage: "failing" | "stuck" | "not_started" | "working" }} Work */
 /** @typedef {import("./classes.js").Pupil & { namespace: string, work: Work[] }} Seat */
@@ -24,7 +24,7 @@ import { t } from "../texts.js";
  */
 function stageOf(fn, isSuspended) {
   if (isDone(fn)) return "working";
-  if (fn.last_run ? !fn.last_run.ok && !fn.last_run.outdated : fn.status === "failing" || fn.error) return "failing";
+  if (fn.last_run ? !fn.last_run.ok && !fn.last_run.outdated : fn.status === "failing" || fn.falls_back || fn.error) return "failing";
   if (fn.status === "waiting" && !isSuspended) return "stuck";
   return fn.last_run || fn.checks || fn.invocationCount ? "working" : "not_started";
 }

@@ -3,10 +3,10 @@
 
 import { $, h, list, say, sayWithCode, set } from "../dom.js";
 import { mark } from "../dots.js";
-import { called, pageOf, rate, status } from "../format.js";
+import { badgeOf, called, pageOf, rate } from "../format.js";
 import { t } from "../texts.js";
 
-/** @typedef {{ name: string, namespace: string, status: string, error?: string, ready: number, replicas?: number, rate: number, private?: boolean, pupil: { name: string } | undefined }} Summary */
+/** @typedef {{ name: string, namespace: string, status: string, error?: string, ready: number, replicas?: number, rate: number, private?: boolean, falls_back?: boolean, pupil: { name: string } | undefined }} Summary */
 
 /** The length of the list, which is about as tall as four Pis. */
 const MOST = 7;
@@ -23,7 +23,7 @@ function entry(fn) {
     element: h("li", null, link),
     /** @param {Summary} now */
     update(now) {
-      const [text, kind] = now.private || isOthersWork(now) ? ["", "rest"] : status(now.status);
+      const [text, kind] = now.private || isOthersWork(now) ? ["", "rest"] : badgeOf(now);
       const error = !isOthersWork(now) && now.status === "failing" && now.error;
       set(say(badge, text), "class", `status ${kind}`);
       const figures = `${t("overview.of", { some: now.ready, all: now.replicas ?? 0 })} · ${rate(now.rate)}`;
@@ -37,7 +37,7 @@ function entry(fn) {
 const showEntries = list($("legend"), (/** @type {Summary} */ fn) => `${fn.namespace}/${fn.name}`, entry);
 
 /** @param {Summary} fn */
-const rank = (fn) => (isOthersWork(fn) ? 4 : fn.private ? 3 : fn.pupil ? 0 : fn.status === "failing" ? 1 : 2);
+const rank = (fn) => (isOthersWork(fn) ? 4 : fn.private ? 3 : fn.pupil ? 0 : fn.status === "failing" || fn.falls_back ? 1 : 2);
 
 /** @type {Summary[]} */
 let latest = [];

@@ -19,9 +19,10 @@ import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
 import { logView } from "../logs.js";
 import { merge } from "../merge.js";
-import { announcePackages, offerPackage, packagesInstalled } from "../packages.js";
+import { announcePackages, awaitsPackages, offerPackage, packagesInstalled } from "../packages.js";
 import { start } from "../start.js";
 import { t } from "../texts.js";
+import { trialNotice } from "../trial-notice.js";
 import { versions } from "../versions.js";
 import { fitViewport } from "../viewport.js";
 
@@ -45,8 +46,10 @@ const isNewTask = !fn.name && may("teach") && new URLSearchParams(location.searc
 let begun;
 let fresh;
 let saving = false;
-/** Whether the saved code may still be waiting for its packages. */
+/** Whether the saved code may still be waiting for its packages, or a promise of that. */
 let installing = false;
+/** Whether the last attempt to save has failed. */
+let wasRefused = false;
 /** The control for `handler_template`, once the function exists. */
 let style;
 /** Extends a store of drafts to the bramble, for a pupil. */
@@ -67,11 +70,12 @@ const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   changed,
   chosen,
   run: () => panel.run(),
-  save: () => attempt(save),
+  save: () => attempt(saveAndTry),
 });
 const replaced = earlierFiles(fn, () => (begun ? showRestored() : location.reload()));
 $("file-notices").append(replaced.notice);
 const data = dataFiles({ fn, text, locked, save, refresh: look, earlier: replaced.button });
+const trial = trialNotice($("trial"), fn, isPupil);
 const mode = runMode();
 let opened;
 /** Who presses Run before the code is there waits for it. */
@@ -80,7 +84,7 @@ const script = { isChosen: () => Boolean(shownAnswer) || mode.isConsole(), label
 const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered: called, script });
 const showVersions = versions($("versions"), { source, locked, takeBack });
 $("earlier").open = false;
-$("save").addEventListener("click", () => attempt(save));
+$("save").addEventListener("click", () => attempt(saveAndTry));
 fitViewport();
 
 /** What the modules for classes and tasks use of this page. */
@@ -124,6 +128,9 @@ function settle() {
   set($("text"), "data-typed", typed && !own.isStored?.());
   if (typed) say($("state"), own.status?.(safe) ?? (safe ? t("code.not_saved") : t("code.not_kept")));
   else say($("state"), fn.name ? t("code.saved") : "");
+  wasRefused &&= typed;
+  if (wasRefused) say($("refused-draft"), safe ? t("code.refused") : t("code.refused_not_kept"));
+  $("refused").hidden = !wasRefused;
   return safe;
 }
 addEventListener("pagehide", settle);
@@ -136,6 +143,8 @@ function open(code) {
   text.open(code.files);
   data.show(code.data);
   begun = { runtime: code.runtime, version: code.version, files: text.read() };
+  // Until a Pi has installed them, its replicas still run earlier code.
+  if (fn.name) installing = awaitsPackages(fn, begun);
   settle();
 }
 
@@ -266,6 +275,22 @@ function save() {
   return inTurn(store);
 }
 
+/** Saves without running, and marks a line that keeps the code from starting. */
+async function saveAndTry() {
+  try {
+    await save();
+  } catch (error) {
+    if (!wasRefused || !(error instanceof Refusal)) throw error;
+    // A notice that fades would not leave the time to read what pip says.
+    say($("refused-cause"), error.message);
+    return;
+  }
+  if (locked || isAuthor) return;
+  const { version } = begun;
+  const mistake = await trial.tryOut();
+  if (mistake && version === begun.version && !isTyped()) text.mark(mistake.place, mistake.words);
+}
+
 async function store() {
   if (fn.name && (locked || !isTyped())) {
     // What is about to run is what is shown.
@@ -278,6 +303,8 @@ async function store() {
   const installs = announcePackages(fn.name ? begun.files : {}, written);
   let version;
   saving = true;
+  wasRefused = false;
+  say($("refused-cause"), "");
   try {
     if (fn.name) {
       ({ version } = await (await send("PUT", source(), { files: written, based_on: begun.version })).json());
@@ -287,8 +314,9 @@ async function store() {
       version = (await get(source())).versions.at(-1).version;
     }
   } catch (error) {
-    if (installs) settle();
-    const newest = error.status === 409 && fn.name && await get(source());
+    const newest = error.status === 409 && fn.name && await get(source()).catch(() => null);
+    wasRefused = !newest || newest.version === begun.version;
+    settle();
     if (!newest || newest.version === begun.version) throw error;
     if (adopt(newest)) return await store();
     await choose(newest);
@@ -300,15 +328,16 @@ async function store() {
   $("clash").hidden = true;
   resumed?.remove();
   resumed = undefined;
+  trial.saved();
   $("code").dispatchEvent(new Event("saved"));
-  installing ||= installs;
+  if (installs) installing = true;
   await installed();
   settle();
   if ($("saved").open) await showVersions();
 }
 
 async function installed() {
-  if (installing) await packagesInstalled(fn, begun.version).finally(settle);
+  if (await installing) await packagesInstalled(fn, begun.version).finally(settle);
   installing = false;
 }
 

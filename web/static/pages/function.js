@@ -1,11 +1,11 @@
 // One function: how it stands, trying it, its graphs, logs, replicas and settings.
 
 import "../shell.js";
-import { $, h, list, notify, say, set, withCode } from "../dom.js";
+import { $, h, list, notify, say, sayWithCode, set, withCode } from "../dom.js";
 import { on } from "../live.js";
 import { Refusal, get, may, send } from "../api.js";
 import { showCallError } from "../call-error.js";
-import { bytes, called, count, pageOf, pageOfPi, status } from "../format.js";
+import { badgeOf, bytes, called, count, pageOf, pageOfPi, status } from "../format.js";
 import { onDemand } from "../on-demand.js";
 import { settingsPanel } from "../controls/settings.js";
 import { triggersPanel } from "../controls/triggers.js";
@@ -97,6 +97,23 @@ const showPlacements = list($("placements"), ({ replica }) => replica, ({ replic
   };
 });
 
+/** The page's note about a version that cannot start, and the sentence that takes its place in the head. */
+let trial = {};
+
+function showStanding(fn) {
+  const [text, kind] = badgeOf(fn);
+  set(say($("status"), text), "class", `status ${kind}`);
+  const isNoted = fn.sentence === trial.note;
+  const sentence = isNoted ? trial.instead : fn.sentence;
+  // Calls to code that cannot be loaded fail with the cause that the note gives.
+  const error = fn.status === "failing" && !isNoted && !trial.note?.includes(fn.error) ? fn.error : undefined;
+  set(say($("sentence"), sentence), "title", sentence).hidden = Boolean(error);
+  if (error && $("last-error").title !== error) $("last-error-text").replaceChildren(...withCode(error));
+  set($("last-error"), "title", error).hidden = !error;
+  // The head of the page keeps its height, and may cut the sentence: its end has the cure.
+  say($("hindrance"), sentence).hidden = Boolean(error) || isNoted || !["waiting", "failing", "partly_ready"].includes(fn.status);
+}
+
 // How it stands: the summary comes by the stream of events, the details are asked for when it changes.
 function showSummary(fn, before) {
   const gone = !fn;
@@ -108,16 +125,8 @@ function showSummary(fn, before) {
     showAbout(fn);
     $("image").replaceChildren(...parts("function.image", { image: h("code", null, fn.image) }));
   }
-  const [text, kind] = status(fn.status);
-  const { sentence } = fn;
   set(say($("name"), called(fn)), "title", called(fn));
-  set(say($("status"), text), "class", `status ${kind}`);
-  const error = fn.status === "failing" ? fn.error : undefined;
-  set(say($("sentence"), sentence), "title", sentence).hidden = Boolean(error);
-  if (error && $("last-error").title !== error) $("last-error-text").replaceChildren(...withCode(error));
-  set($("last-error"), "title", error).hidden = !error;
-  // The head of the page keeps its height, and may cut the sentence: its end has the cure.
-  say($("hindrance"), sentence).hidden = Boolean(error) || !["waiting", "failing", "partly_ready"].includes(fn.status);
+  showStanding(fn);
   say($("usage"), fn.usage ? t("function.usage", { cpu: Math.round(fn.usage.cpu) / 10, memory: bytes(fn.usage.totalMemoryBytes) }) : "");
   showWanted(fn.replicas ?? 0);
   showWhere([...byNode(fn.placements)].sort(([a], [b]) => (a < b ? -1 : 1)).map(([node, phases]) => ({ node, phases })));
@@ -141,10 +150,14 @@ function showDetails(fn) {
   logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
   // The first sentence only counts the replicas.
-  say($("fallback"), fn.fallback ? fn.sentences.slice(1).join(" ") : "").hidden = !fn.fallback;
+  trial = { note: fn.trial?.note?.text, instead: fn.sentences[0] };
+  const restriction = fn.sentences.find((_, at) => fn.sentences_i18n?.[at]?.id === "status.fallback-restricted");
+  const noted = trial.note ? [trial.note, restriction].filter(Boolean) : [];
+  sayWithCode($("fallback"), noted.join(" ")).hidden = !trial.note;
+  if (summary) showStanding(summary);
   const advice = why.find((_, at) => fn.why_i18n?.[at]?.id.startsWith("status.health-check-"));
   say($("health-check-advice"), advice?.replaceAll("`", "") ?? "").hidden = !advice;
-  const items = why.map((sentence) => h("li", null, withCode(sentence)));
+  const items = why.filter((sentence) => !noted.includes(sentence)).map((sentence) => h("li", null, withCode(sentence)));
   if (fn.error_response) items.push(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
   // Replacing unchanged text would lose the selection, and a screen reader's place.
   if ($("why").textContent !== items.map((item) => item.textContent).join("")) $("why").replaceChildren(...items);

@@ -4,7 +4,7 @@ import "../shell.js";
 import { $, list, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME } from "../api.js";
-import { count, status } from "../format.js";
+import { badgeOf, count } from "../format.js";
 import { card, tableRow } from "../functions/rows.js";
 import { allClasses, classOf } from "../lessons/classes.js";
 import { closedFunctions } from "../lessons/closed.js";
@@ -21,7 +21,7 @@ const MOST_CARDS = 12;
 const WORST_FIRST = ["failing", "waiting", "partly_ready", "starting", "ready", "scaled_to_zero"];
 
 const isMine = (fn) => fn.namespace === HOME;
-const FILTERS = { "": () => true, mine: isMine, failing: (fn) => fn.status === "failing" };
+const FILTERS = { "": () => true, mine: isMine, failing: (fn) => fn.status === "failing" || fn.falls_back };
 
 const keyOf = (fn) => `${fn.namespace}/${fn.name}${fn.private ? " private" : ""}`;
 const ascending = (valueOf) => (a, b) => (valueOf(a) ?? 0) - (valueOf(b) ?? 0);
@@ -34,7 +34,7 @@ const view = choice("view", ["cards", "table"], { remember: true });
 const sorted = sorter({
   owner: (a, b) => isMine(b) - isMine(a) || compare(a.owner, b.owner) || compare(a.name, b.name),
   name: (a, b) => compare(a.name, b.name),
-  status: ascending((fn) => WORST_FIRST.indexOf(fn.status)),
+  status: ascending((fn) => WORST_FIRST.indexOf(fn.falls_back ? "failing" : fn.status)),
   replicas: ascending((fn) => fn.ready),
   calls: ascending((fn) => fn.invocationCount),
   rate: ascending((fn) => fn.rate),
@@ -53,7 +53,7 @@ function show() {
     .map((fn) => ({ ...fn, owner: pupilName(fn.namespace) ?? fn.pupil?.name ?? fn.namespace }));
   const chosen = filter.get() ?? "";
   const found = all.filter(FILTERS[chosen])
-    .filter((fn) => matches(fn.name, fn.owner, fn.namespace, fn.image, status(fn.status)[0], fn.sentence, fn.error ?? ""));
+    .filter((fn) => matches(fn.name, fn.owner, fn.namespace, fn.image, badgeOf(fn)[0], fn.sentence, fn.error ?? ""));
 
   // The class's functions may still be on their way.
   if (!defaultView && (allClasses() ? closed.includes(undefined) : all.length < functions.length)) return;
