@@ -176,9 +176,9 @@ impl Apps {
 
     /// Removes from `app` the pinned images that this bramble cannot obtain, and returns a warning for each.
     pub(crate) async fn drop_unavailable_images(&self, app: &mut SavedApp) -> Vec<Message> {
-        if let Some(image) = app.images.keys().next() {
-            refresh_images(&self.bramble, &self.bulk, image).await;
-        }
+        // A restore goes on without the list of a node that is too busy.
+        let names = Vec::from_iter(app.images.keys().map(String::as_str));
+        _ = refresh_images(&self.bramble, &self.bulk, &names).await;
         let (state, memory) = (self.bramble.state(), self.bramble.memory());
         let lost = app.images.extract_if(.., |image, facts| {
             !can_be_restored(&state, &memory.reports, image, facts)

@@ -382,9 +382,7 @@ impl Apps {
     ) -> Result<Images, ApiError> {
         let mut names: BTreeSet<_> = outline.images().collect();
         images.retain(|name, _| names.remove(name.as_str()));
-        if let Some(image) = names.first() {
-            refresh_images(&self.bramble, &self.bulk, image).await;
-        }
+        refresh_images(&self.bramble, &self.bulk, &Vec::from_iter(names.iter().copied())).await?;
         for image in names {
             match self.find_image(image, pull_policy(model, image)).await {
                 Ok(facts) => images.extend([(image.to_owned(), facts)]),

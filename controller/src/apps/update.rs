@@ -182,9 +182,7 @@ impl Apps {
     ) -> Result<(Edition, v1::AppUpdateCheck), ApiError> {
         let model = self.open(&self.bramble.state(), name, app)?.model;
         let names: BTreeSet<_> = app.outline.images().collect();
-        if let Some(image) = names.first() {
-            refresh_images(&self.bramble, &self.bulk, image).await;
-        }
+        refresh_images(&self.bramble, &self.bulk, &Vec::from_iter(names.iter().copied())).await?;
         let (mut found, mut problems) = (Images::new(), Vec::new());
         for image in names {
             // An update check honours only the `never` pull policy, because `missing` applies only to deployments.

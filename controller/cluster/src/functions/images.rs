@@ -27,6 +27,7 @@ use api::{
         HeldImage, ImageFacts, ImageOrigin, ImageSource, ImageVariant, Reference, UsedImages, space_to_load,
     },
     leader::sync::Orders,
+    memory::EngineHealth,
     message,
     nodes::facts::EngineKind,
 };
@@ -79,9 +80,27 @@ fn node_images<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item
 }
 
 /// Whether some nodes that are up have not reported their images yet.
-fn awaits_reports(state: &State, reports: &Reports) -> bool {
+pub fn awaits_reports(state: &State, reports: &Reports) -> bool {
     let mut nodes = state.nodes().iter();
     nodes.any(|(id, node)| node.phase == NodePhase::Up && reports.held(*id).is_none())
+}
+
+/// Whether `node` can be asked for a list of its images. The process engine runs only built-in ones.
+pub fn can_list_images(state: &State, reports: &Reports, node: NodeId) -> bool {
+    let has_images = |node: &Node| node.phase == NodePhase::Up && node.facts.engine != EngineKind::Process;
+    state.node(node).is_some_and(has_images) && reports.engine(node) != EngineHealth::Down
+}
+
+/// Whether the name `image` could be resolved to an outdated image, if a node has rebuilt it since its last report.
+pub fn has_earlier_image(state: &State, reports: &Reports, image: &str) -> bool {
+    let reference = image.parse::<Reference>().ok();
+    let Some(reference) = reference.filter(|reference| reference.digest().is_none()) else {
+        return false;
+    };
+    let is_unknown = |node: &NodeId| can_list_images(state, reports, *node) && reports.held(*node).is_none();
+    state.pushed_images().contains_key(&reference.to_string())
+        || node_images(state, reports).any(|found| matches_reference(found.image, &reference))
+        || state.nodes().keys().any(is_unknown)
 }
 
 /// Resolves the name `image` from the current state and node reports, without contacting a registry.

@@ -14,7 +14,7 @@ use api::{
 use cluster::{
     Action, FunctionAction, State,
     functions::images::{
-        self, Resolution, check_origin, fact_updates, from_registries, resolve, resolve_name,
+        self, Resolution, awaits_reports, check_origin, fact_updates, from_registries, resolve, resolve_name,
     },
 };
 use outbound::registry::{RegistryError, look_up};
@@ -175,6 +175,9 @@ impl Resolver<'_> {
             let at = self.bramble.clock.wall();
             let found = resolve(state, &self.bramble.memory().reports, spec, at);
             match found {
+                // A node that has not reported yet may have a newer build.
+                Resolution::Found(_) if !settled && awaits_reports(state, &self.bramble.memory().reports) => {
+                }
                 Resolution::Found(facts) => actions.extend(pin(state, &target, facts)),
                 Resolution::NotFound(problem) => {
                     actions.extend(pin(state, &target, ImageFacts::not_found(problem, at)));

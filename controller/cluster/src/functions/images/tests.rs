@@ -198,6 +198,18 @@ fn a_refreshed_image_list_replaces_the_previous_one() {
 }
 
 #[test]
+fn deployment_needs_fresh_lists_if_its_name_already_has_an_image() {
+    let world = bramble().nodes(2);
+    let memory = memory_after_reports(&world, &[(1, vec![held(1, 0, &["hello:1"])]), (2, vec![])]);
+    assert!(has_earlier_image(&world.state, &memory.reports, "hello:1"));
+    assert!(!has_earlier_image(&world.state, &memory.reports, "hello:2"));
+    let incomplete = memory_after_reports(&world, &[(1, vec![])]);
+    assert!(has_earlier_image(&world.state, &incomplete.reports, "hello:2"));
+    assert!(can_list_images(&world.state, &memory.reports, pi(2)));
+    assert!(!can_list_images(&world.down(2).state, &memory.reports, pi(2)));
+}
+
+#[test]
 fn pushing_for_another_platform_adds_an_image_variant() {
     let world = bramble().nodes(1);
     let arm64 = pushed(&world.state, "hello:1", &held(1, 0, &[]), pi(1), at());
