@@ -6,6 +6,7 @@ mod backup;
 mod classes;
 mod clocks;
 mod events;
+mod folders;
 mod functions;
 mod history;
 mod images;
@@ -48,6 +49,9 @@ pub use classes::{
 };
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::{ActivityKind, Event};
+pub use folders::{
+    CheckFolders, CheckedFolders, Folder, FolderFiles, FolderReport, ListedFunctions, ReplacedVersion,
+};
 pub use functions::{
     Deployed, Fallback, Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep,
     Trial, TrialResult,

@@ -1,7 +1,7 @@
 //! Deploys functions and manages their source code, images and secrets.
 //!
 //! - [`openfaas`]: the OpenFaaS API for functions, secrets and logs; [`list`]: the more detailed views under `/api/v1/`
-//! - [`mod@patch`]: changing individual settings
+//! - [`mod@patch`]: changing individual settings; [`folders`]: deploying code, settings and data files together
 //! - [`source`], [`secrets`]: source code and secrets for the nodes that run a function
 //! - [`images`], [`builds`]: resolving, uploading and building images
 //! - [`store`], [`templates`]: built-in functions, and templates for new ones
@@ -10,6 +10,7 @@ pub(crate) mod builds;
 mod call_errors;
 mod compression;
 mod error_keys;
+mod folders;
 mod images;
 mod list;
 pub(crate) mod openfaas;
@@ -108,6 +109,7 @@ impl Functions {
                 error_keys::routes(),
                 call_errors::routes(),
                 patch::routes(),
+                folders::routes(),
                 source::http::routes(),
                 images::http::routes(),
                 builds::http::routes(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    FunctionSpec, Revision,
+    FunctionName, FunctionSpec, Revision,
     memory::tuning::{PATIENCE, SLOW_STEP},
     message,
     v1::UpdatePhase,
@@ -17,7 +17,7 @@ use cluster::{
         images::limit_deployment,
         versions::{Extras, Origin, changed_function},
     },
-    leader::replaced_files::keep_replaced,
+    leader::{admission::admit, replaced_files::keep_replaced},
     migrate,
     state::release::outdated_controllers,
     updates,
@@ -48,23 +48,10 @@ impl Bramble {
     pub(crate) async fn try_deploy(
         &self,
         user: &str,
-        mut action: Action,
+        action: Action,
         extras: Option<Extras>,
     ) -> Result<Result<Revision, Refusal>, ApiError> {
-        let action = {
-            let state = self.state();
-            permissions::check(&state, user, &action)?;
-            if let Action::Function(
-                FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
-            ) = &action
-            {
-                state.check_grants(user, spec).map_err(ApiError::bad_request)?;
-                limit_deployment(&state, &self.memory().reports, user, &mut action)
-                    .map_err(ApiError::forbidden)?;
-            }
-            let action = state.retaining_rules(action, || self.controllers_are_current());
-            state.adjust_for_quota(action)
-        };
+        let action = self.authorise(&self.state(), user, action)?;
         if let Action::Function(
             FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
         ) = &action
@@ -76,6 +63,57 @@ impl Bramble {
             self.change_as(user, preparation.into()).await?;
         }
         self.propose_as(user, action, extras).await
+    }
+
+    /// Checks that `user` may make a change, and adapts it to their rights and quota.
+    fn authorise(&self, state: &State, user: &str, mut action: Action) -> Result<Action, ApiError> {
+        permissions::check(state, user, &action)?;
+        if let Action::Function(
+            FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+        ) = &action
+        {
+            state.check_grants(user, spec).map_err(ApiError::bad_request)?;
+            limit_deployment(state, &self.memory().reports, user, &mut action)
+                .map_err(ApiError::forbidden)?;
+        }
+        let action = state.retaining_rules(action, || self.controllers_are_current());
+        Ok(state.adjust_for_quota(action))
+    }
+
+    /// Returns what [`Self::try_deploy`] would make of `state`, without changing anything. `action` deploys `name`.
+    pub(crate) fn dry_run(
+        &self,
+        state: &State,
+        user: &str,
+        name: &FunctionName,
+        action: Action,
+        extras: Extras,
+    ) -> Result<State, ApiError> {
+        let action = self.authorise(state, user, action)?;
+        if action.is_new() {
+            self.require_current_controllers()?;
+        }
+        let (mut after, at) = (state.clone(), self.clock.wall());
+        if let Action::Function(
+            FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+        ) = &action
+        {
+            for scaling in state.all_making_way(spec) {
+                after.apply(Command::by_bramble(at, scaling));
+            }
+        }
+        let mut action = admit(&after, &[], action)?.action;
+        if extras.files.is_none() {
+            action = keep_replaced(&after, action);
+        }
+        let action = VersionAction::PutVersion {
+            name: name.clone(),
+            action: Box::new(action),
+            extras: Box::new(extras),
+            replaced: None,
+        };
+        after.apply(Command::by_user(user, at, action)).into_result()?;
+        Ok(after)
     }
 
     /// Commits the [`migrate::switches`] that are due. The reconciler does so too, but a change may get there first.

@@ -196,6 +196,16 @@ impl Source {
         }
     }
 
+    /// Adds a new file, unless that would make the source code invalid. Returns whether the file was added.
+    pub fn add_text(&mut self, name: &str, text: String) -> bool {
+        self.files.insert(name.to_owned(), text);
+        let is_valid = self.check().is_ok();
+        if !is_valid {
+            self.files.remove(name);
+        }
+        is_valid
+    }
+
     /// Returns the total size of the files and their names, in bytes.
     pub fn bytes(&self) -> usize {
         self.files

@@ -4,6 +4,7 @@
 //! [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a second one.
 
 pub mod earlier;
+pub mod folder;
 pub mod origins;
 pub mod plan;
 mod runs;

@@ -4,6 +4,7 @@ mod action;
 pub(crate) mod apply;
 pub mod data;
 pub mod fallback;
+pub mod folders;
 mod function;
 pub mod images;
 mod mobility;

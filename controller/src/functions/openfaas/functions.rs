@@ -6,6 +6,7 @@ use api::{
     FunctionName, FunctionSpec, Message, ToMessage,
     functions::{
         openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
+        source::Source,
         spec::SpecError,
     },
     ids::DEFAULT_NAMESPACE,
@@ -33,6 +34,7 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::sync::{RwLockReadGuard, RwLockWriteGuard};
 
 use super::{NamespaceQuery, existing_name, namespace, no_such_function, viewed_namespace};
 use crate::{
@@ -170,46 +172,92 @@ async fn save(
     body: &[u8],
     expect: Expect,
 ) -> Result<Response, ApiError> {
+    let (bramble, user) = (&functions.bramble, &signed_in.user);
+    let (mut spec, source) = read_deployment(bramble, user, &query.namespace, body)?;
+    refresh_images(bramble, &functions.bulk, &[&spec.image]).await?;
+    let action = deploy_action(spec.clone(), source.clone(), expect);
+    functions.storage.prepare(user, &action).await?;
+    let turn = Turn::take(functions, &mut spec).await;
+    bramble.change(user, deploy_action(spec, source, expect)).await?;
+    let deployed = turn.finish(bramble, user).await;
+    Ok(if deployed.notes.is_empty() {
+        StatusCode::ACCEPTED.into_response()
+    } else {
+        (StatusCode::ACCEPTED, Json(deployed)).into_response()
+    })
+}
+
+/// Reads and validates a deployment by `user`. `in_query` is the namespace that the address names, if any.
+pub(in crate::functions) fn read_deployment(
+    bramble: &Bramble,
+    user: &str,
+    in_query: &str,
+    body: &[u8],
+) -> Result<(FunctionSpec, Option<Arc<Source>>), ApiError> {
     let mut deployment: FunctionDeployment = read_openfaas_json(body)?;
     check_ignored_fields(&read_openfaas_json(body)?)?;
     if let Some(labels) = &mut deployment.labels {
         // Drop this generated label. Clients copy it from a status response, so it may even name a different function.
         labels.remove(FUNCTION_LABEL);
     }
-    let bramble = &functions.bramble;
-    let namespace = namespace(bramble, &signed_in.user, &deployment.namespace, &query.namespace)?;
-    let spec = Arc::new(validate(functions, &deployment, namespace, None).await?);
-    let (name, has_rules) = (spec.name.clone(), spec.has_rules());
-    let mut action = Action::Function(match deployment.source.take().map(Arc::new) {
+    let namespace = namespace(bramble, user, &deployment.namespace, in_query)?;
+    let spec = check_deployment(bramble, &deployment, namespace, None)?;
+    Ok((spec, deployment.source.map(Arc::new)))
+}
+
+/// Returns the action that deploys `spec`.
+pub(in crate::functions) fn deploy_action(
+    spec: FunctionSpec,
+    source: Option<Arc<Source>>,
+    expect: Expect,
+) -> Action {
+    let spec = Arc::new(spec);
+    Action::Function(match source {
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
         None => FunctionAction::PutFunction { spec, expect },
-    });
-    functions.storage.prepare(&signed_in.user, &action).await?;
-    // A deployment that sets rules runs alone, so that a simultaneous one cannot overlook them.
-    let _guard = if has_rules {
-        (Some(functions.deploying.write().await), None)
-    } else {
-        (None, Some(functions.deploying.read().await))
-    };
-    let before = bramble.state();
-    let kept = match &mut action {
-        Action::Function(
-            FunctionAction::DeploySource { spec, .. } | FunctionAction::PutFunction { spec, .. },
-        ) => before.keep_rules(Arc::make_mut(spec)),
-        _ => BTreeSet::new(),
-    };
-    bramble.change(&signed_in.user, action).await?;
-    let deployed = report(bramble, &before, &name, &kept);
-    if !kept.is_empty() && bramble.controllers_are_current() {
-        // The deployment has succeeded, even if its note cannot be stored.
-        let note = ProtectionAction::NoteKeptRules { name, kept };
-        _ = bramble.change(&signed_in.user, note).await;
-    }
-    Ok(if deployed.notes.is_empty() {
-        StatusCode::ACCEPTED.into_response()
-    } else {
-        (StatusCode::ACCEPTED, Json(deployed)).into_response()
     })
+}
+
+/// A deployment's turn to change a function, during which its access rules stay as they are.
+pub(in crate::functions) struct Turn<'a> {
+    _alone: Option<RwLockWriteGuard<'a, ()>>,
+    _shared: Option<RwLockReadGuard<'a, ()>>,
+    before: Arc<cluster::State>,
+    name: FunctionName,
+    /// The keys of the rules that the deployment left out.
+    kept: BTreeSet<String>,
+}
+
+impl<'a> Turn<'a> {
+    /// Waits for the turn of `spec`, and adds the rules that it leaves out.
+    pub(in crate::functions) async fn take(functions: &'a Functions, spec: &mut FunctionSpec) -> Self {
+        // A deployment that sets rules runs alone, so that a simultaneous one cannot overlook them.
+        let (alone, shared) = if spec.has_rules() {
+            (Some(functions.deploying.write().await), None)
+        } else {
+            (None, Some(functions.deploying.read().await))
+        };
+        let before = functions.bramble.state();
+        Self {
+            _alone: alone,
+            _shared: shared,
+            kept: before.keep_rules(spec),
+            name: spec.name.clone(),
+            before,
+        }
+    }
+
+    /// Ends the turn after the deployment has succeeded, and returns the notes on it.
+    pub(in crate::functions) async fn finish(self, bramble: &Bramble, user: &str) -> v1::Deployed {
+        let (name, kept) = (self.name, self.kept);
+        let deployed = report(bramble, &self.before, &name, &kept);
+        if !kept.is_empty() && bramble.controllers_are_current() {
+            // The deployment has succeeded, even if its note cannot be stored.
+            let note = ProtectionAction::NoteKeptRules { name, kept };
+            _ = bramble.change(user, note).await;
+        }
+        deployed
+    }
 }
 
 /// Refuses an access rule in a part of the request that a deployment ignores.
@@ -247,7 +295,17 @@ pub(in crate::functions) async fn validate(
     namespace: &str,
     edited: Option<&FunctionSpec>,
 ) -> Result<FunctionSpec, ApiError> {
-    let bramble = &functions.bramble;
+    let spec = check_deployment(&functions.bramble, deployment, namespace, edited)?;
+    refresh_images(&functions.bramble, &functions.bulk, &[&spec.image]).await?;
+    Ok(spec)
+}
+
+fn check_deployment(
+    bramble: &Bramble,
+    deployment: &FunctionDeployment,
+    namespace: &str,
+    edited: Option<&FunctionSpec>,
+) -> Result<FunctionSpec, ApiError> {
     let spec = FunctionSpec::check(deployment, namespace).map_err(|error| invalid_deployment(&error))?;
     spec.check_stray_rules(edited)
         .map_err(|error| invalid_deployment(&error))?;
@@ -263,7 +321,6 @@ pub(in crate::functions) async fn validate(
             missing
         )));
     }
-    refresh_images(bramble, &functions.bulk, &spec.image).await;
     if deployment.source.is_none() && source::is_missing(&bramble.state(), &spec) {
         return Err(ApiError::bad_request(source::missing_source_error(&spec.image)));
     }

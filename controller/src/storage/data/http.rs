@@ -4,7 +4,6 @@
 use api::{
     FunctionName, ToMessage,
     functions::source::{DataFile, MAX_DATA_BYTES, too_much_data},
-    ids::DEFAULT_NAMESPACE,
     message, v1,
 };
 use axum::{
@@ -165,19 +164,7 @@ async fn upload(
     body: Body,
 ) -> Result<Json<v1::FilesSaved>, V1Error> {
     let target = Target::new(&storage, user, path)?;
-    let namespace = target.function.namespace();
-    let share = if namespace == DEFAULT_NAMESPACE { 32 } else { 2 };
-    let _permit = storage
-        .data_limits
-        .uploads
-        .try_acquire(namespace, 1, share)
-        .ok_or_else(|| {
-            let reason = message!(
-                "files.busy",
-                "other files are still being uploaded; try again when they have finished"
-            );
-            ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason)
-        })?;
+    let _permit = storage.data_limits.start_upload(target.function.namespace())?;
     let mut incoming = storage.store.begin().await?;
     if !incoming
         .add_all(body.into_data_stream(), MAX_DATA_BYTES as u64)

@@ -10,7 +10,7 @@ pub(super) mod node;
 use std::collections::BTreeSet;
 
 use ::http::StatusCode;
-use api::{FunctionName, Message, message, v1};
+use api::{FunctionName, Message, functions::source::DataFile, ids::DEFAULT_NAMESPACE, message, v1};
 use cluster::{
     FunctionAction, State,
     access::permissions::{self, Denied},
@@ -20,7 +20,12 @@ use cluster::{
     },
 };
 use parking_lot::Mutex;
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _},
+    sync::Semaphore,
+    time::Instant,
+};
+use tokio_util::io::ReaderStream;
 
 use super::{Incoming, Storage, copies::GRACE};
 use crate::{
@@ -56,6 +61,17 @@ impl Default for Limits {
 }
 
 impl Limits {
+    fn start_upload(&self, namespace: &str) -> Result<Permit, ApiError> {
+        let share = if namespace == DEFAULT_NAMESPACE { 32 } else { 2 };
+        self.uploads.try_acquire(namespace, 1, share).ok_or_else(|| {
+            let reason = message!(
+                "files.busy",
+                "other files are still being uploaded; try again when they have finished"
+            );
+            ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason)
+        })
+    }
+
     fn count_write(&self, namespace: &str, bytes: u64) -> Result<(), ApiError> {
         let mut recent = self.recent_writes.lock();
         recent.retain(|(since, _)| since.elapsed() < GRACE);
@@ -116,19 +132,76 @@ impl Storage {
         };
         if !contents.is_empty() {
             checked()?;
-            let bytes = contents.iter().map(|file| file.bytes + ENTRY_BYTES).sum();
-            self.data_limits.count_write(name.namespace(), bytes)?;
-            self.store_contents(contents).await?;
+            self.store_written(name.namespace(), contents).await?;
         }
+        let attempt = || async {
+            let (based_on, plan) = checked()?;
+            self.execute_plan(user, name, based_on, plan).await
+        };
+        self.in_turn(name, attempt).await
+    }
+
+    /// Makes an `attempt` to plan and commit a change to the files of `name`, while no other such change can use up the
+    /// storage. It is repeated if it fails and the files have changed in the meantime.
+    pub(crate) async fn in_turn<T, F: Future<Output = Result<T, ApiError>>>(
+        &self,
+        name: &FunctionName,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, ApiError> {
         let _turn = self.admitting.lock().await;
         let mut retries = 0..RETRIES;
         loop {
-            let (based_on, plan) = checked()?;
-            let saved = self.execute_plan(user, name, based_on, plan).await;
-            if saved.is_ok() || version(&self.bramble.state(), name) == based_on || retries.next().is_none() {
-                return saved;
+            let based_on = version(&self.bramble.state(), name);
+            let result = attempt().await;
+            if result.is_ok() || version(&self.bramble.state(), name) == based_on || retries.next().is_none()
+            {
+                return result;
             }
         }
+    }
+
+    /// Receives and stores the `files` of a function in `namespace`, whose contents follow each other in `body`.
+    pub(crate) async fn store_attached(
+        &self,
+        namespace: &str,
+        files: Vec<(String, DataFile)>,
+        mut body: impl AsyncRead + Send + Unpin,
+    ) -> Result<(), ApiError> {
+        if files.is_empty() {
+            return Ok(());
+        }
+        let _permit = self.data_limits.start_upload(namespace)?;
+        let mut contents = Vec::new();
+        for (name, file) in files {
+            let mut incoming = self.store.begin().await?;
+            let chunks = ReaderStream::with_capacity((&mut body).take(file.bytes), 64 << 10);
+            incoming.add_all(chunks, file.bytes).await?;
+            if incoming.bytes != file.bytes || incoming.sha256() != file.sha256 {
+                return Err(ApiError::bad_request(message!(
+                    "files.attachment-mismatch",
+                    "the attached contents of {name} do not match its size and SHA-256; send it again",
+                    name
+                )));
+            }
+            contents.push(incoming);
+        }
+        self.store_written(namespace, contents).await
+    }
+
+    /// Stores the text files that a planned change refers to by hash.
+    pub(crate) async fn store_texts(&self, texts: &[String]) -> Result<(), ApiError> {
+        for text in texts {
+            let incoming = self.receive_bytes(text.as_bytes()).await?;
+            self.store_contents(vec![incoming]).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores `contents`, within the amount that `namespace` may write.
+    async fn store_written(&self, namespace: &str, contents: Vec<Incoming>) -> Result<(), ApiError> {
+        let bytes = contents.iter().map(|file| file.bytes + ENTRY_BYTES).sum();
+        self.data_limits.count_write(namespace, bytes)?;
+        self.store_contents(contents).await
     }
 
     async fn execute_plan(
@@ -139,10 +212,7 @@ impl Storage {
         plan: FilePlan,
     ) -> Result<v1::FilesSaved, ApiError> {
         let removed_before = removed_early(&self.bramble.state(), name);
-        for text in &plan.texts {
-            let incoming = self.receive_bytes(text.as_bytes()).await?;
-            self.store_contents(vec![incoming]).await?;
-        }
+        self.store_texts(&plan.texts).await?;
         if let Some(action) = plan.action {
             let changes_version = matches!(action, cluster::Action::Function(_));
             let revision = self.bramble.change_as(user, action).await?;

@@ -39,6 +39,14 @@ impl State {
             .filter_map(|(name, _)| (*name != spec.name).then_some(name))
     }
 
+    /// Returns the actions that free all the quota that a deployment of `spec` could get, if it needs any. They are for
+    /// a dry run, which does not wait for functions to become idle.
+    pub fn all_making_way(&self, spec: &FunctionSpec) -> Vec<PlacementAction> {
+        let violation = self.quota_violation(spec, self.replicas_when_deployed(spec));
+        let others = self.could_make_way(spec).filter(|_| violation.is_some());
+        Vec::from_iter(others.map(|name| PlacementAction::scale(name.clone(), 0, "")))
+    }
+
     /// Like [`Self::quota_violation`], but only if making way would not help.
     pub(crate) fn lasting_quota_violation(&self, spec: &FunctionSpec, replicas: u32) -> Option<Message> {
         let violation = self.quota_violation(spec, replicas)?;
