@@ -57,17 +57,28 @@ pub(crate) use log;
 /// Relays `source` to `stream` line by line until end of file. Overlong lines are split, whereas `of-watchdog` drops
 /// them. If the log is read too slowly, the function's writes block for a while, and after that lines are dropped.
 pub(crate) async fn relay(source: impl AsyncRead + Unpin, stream: Stream, format: LogFormat) {
+    relay_tagged(source, stream, format, None).await;
+}
+
+/// Like [`relay`]. If there is a `tag`, it starts each line, and is logged alone at the end of the file.
+pub(crate) async fn relay_tagged(
+    source: impl AsyncRead + Unpin,
+    stream: Stream,
+    format: LogFormat,
+    tag: Option<String>,
+) {
     let mut reader = BufReader::with_capacity(4096, source);
     let mut chunk = Vec::new();
-    loop {
-        match read_chunk(&mut reader, &mut chunk, format.max_line_length).await {
-            Ok(true) => {
-                log_sink::wait_for_room().await;
-                relay_line(&chunk, stream, format);
-            }
-            Ok(false) | Err(_) => return,
+    while let Ok(true) = read_chunk(&mut reader, &mut chunk, format.max_line_length).await {
+        log_sink::wait_for_room().await;
+        match &tag {
+            Some(tag) => relay_line(&[tag.as_bytes(), b" ", &chunk].concat(), stream, format),
+            None => relay_line(&chunk, stream, format),
         }
         chunk.clear();
+    }
+    if let Some(tag) = tag {
+        relay_line(tag.as_bytes(), stream, format);
     }
 }
 

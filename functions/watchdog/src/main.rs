@@ -43,6 +43,7 @@ mod parent;
 mod request;
 mod response;
 mod sandbox;
+mod scheduled;
 mod scratch;
 mod server;
 mod service;

@@ -11,6 +11,7 @@ use hyper::http::uri::PathAndQuery;
 use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Version};
 
+use crate::scheduled::Scheduled;
 use crate::upload::Upload;
 
 /// The maximum number and total size of a message's headers. The size limit, just over 1 MB, matches `of-watchdog`.
@@ -38,17 +39,20 @@ pub(crate) struct Head {
     original_target: Option<String>,
     pub(crate) version: Version,
     pub(crate) headers: Headers,
+    /// Set if the request is a scheduled run.
+    pub(crate) scheduled: Option<Scheduled>,
 }
 
 impl Request {
     /// Converts a request from the `http1` server. The request body has already been read.
-    pub(crate) fn from_http1(request: http1::server::Request, peer: Option<IpAddr>) -> Self {
+    pub(crate) fn from_http1(mut request: http1::server::Request, peer: Option<IpAddr>) -> Self {
         Self {
             head: Head {
                 method: request.method,
                 target: Some(request.target),
                 original_target: None,
                 version: Version::HTTP_11,
+                scheduled: Scheduled::take(&mut request.headers),
                 headers: request.headers,
             },
             body: Upload::buffered(request.body),
@@ -87,6 +91,7 @@ impl From<hyper::http::request::Parts> for Head {
             target: target.cloned(),
             original_target,
             version: head.version,
+            scheduled: Scheduled::take(&mut headers),
             headers,
         }
     }
@@ -117,6 +122,11 @@ impl Head {
 
     pub(crate) fn set_target(&mut self, target: PathAndQuery) {
         (self.target, self.original_target) = (Some(target), None);
+    }
+
+    /// Returns the time limit of this call, given the function's `exec_timeout`.
+    pub(crate) fn exec_timeout(&self, configured: Option<Duration>) -> Option<Duration> {
+        self.scheduled.map(|run| run.limit).or(configured)
     }
 
     /// Returns the first value of a header, if it is valid UTF-8.

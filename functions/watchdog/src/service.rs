@@ -20,6 +20,7 @@ use crate::mode::Content;
 use crate::mode::{INTERNAL, Runner, verify_item};
 use crate::request::{Head, Request};
 use crate::response::{Call, ResponseBody};
+use crate::scheduled::{Handler, Scheduled};
 use crate::upload::Upload;
 
 const ALLOW: Name = Name::new("allow");
@@ -28,6 +29,8 @@ const CALL_ID: Name = Name::new("x-call-id");
 const JOB: Name = Name::new("x-bramble-job");
 /// The health check's header with the number of running handlers. It tells the gateway when an abandoned call has ended.
 const RUNNING: Name = Name::new("x-bramble-running");
+/// The health check's header with the number of scheduled runs that can outlive their connections.
+const SCHEDULED: Name = Name::new("x-bramble-scheduled");
 /// The health check's header with `exec_timeout`, in milliseconds.
 const TIME_LIMIT: Name = Name::new("x-bramble-time-limit");
 
@@ -143,6 +146,7 @@ impl Service {
         };
         if let Some(running) = running {
             response.headers.append(RUNNING, running.to_string());
+            response.headers.append(SCHEDULED, Handler::count().to_string());
         }
         if let Some(limit) = self.exec_timeout {
             response.headers.append(TIME_LIMIT, limit.as_millis().to_string());
@@ -170,7 +174,10 @@ impl Service {
         deadline: &Rc<Deadline>,
     ) -> Box<Call> {
         let started = Instant::now();
-        deadline.add(Limit::new(started, self.write_timeout, Reason::Response));
+        let timeout = head
+            .scheduled
+            .map_or(self.write_timeout, Scheduled::write_timeout);
+        deadline.add(Limit::new(started, timeout, Reason::Response));
         let agent = head.headers.get(USER_AGENT);
         let is_probe = agent.is_some_and(|agent| agent.starts_with(b"kube-probe"));
         let id = self.log_call_id.then(|| head.headers.get(CALL_ID)).flatten();

@@ -25,9 +25,10 @@ use crate::cgi;
 use crate::children::{Children, ExitStatus, Group, Killer};
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT};
 use crate::duration::GoDuration;
-use crate::log::{HumanSize, relay};
+use crate::log::{HumanSize, relay_tagged};
 use crate::log_sink::Stream;
 use crate::request::Request;
+use crate::scheduled::Scheduled;
 use crate::upload::{Upload, UploadError};
 
 /// The settings for a request's process.
@@ -95,6 +96,7 @@ impl Fork {
 
     fn spawn(&self, request: Request) -> io::Result<Running> {
         let (head, upload) = (request.head, request.body);
+        let tag = head.scheduled.map(Scheduled::tag);
         let mut command = Command::new(&self.fprocess.program);
         command
             .args(&self.fprocess.arguments)
@@ -107,7 +109,7 @@ impl Fork {
                 Stdio::piped()
             })
             .stdout(Stdio::piped())
-            .stderr(if self.log_format.is_relayed() {
+            .stderr(if self.log_format.is_relayed() || tag.is_some() {
                 Stdio::piped()
             } else {
                 Stdio::inherit()
@@ -120,7 +122,7 @@ impl Fork {
         if let Some(stderr) = child.stderr.take() {
             let stderr = pipe::Receiver::from_owned_fd(OwnedFd::from(stderr))?;
             // Relay stderr in its own task, so that a child that keeps it open does not delay the response.
-            spawn_local(relay(stderr, Stream::Stderr, self.log_format));
+            spawn_local(relay_tagged(stderr, Stream::Stderr, self.log_format, tag));
         }
         let upload_failed = Rc::new(Cell::new(false));
         if let Some(stdin) = child.stdin.take() {

@@ -334,7 +334,7 @@ impl Http {
 pub(super) fn time_limit(head: &Head, exec_timeout: Option<Duration>) -> Option<Duration> {
     let requested = head.text(X_TIMEOUT).and_then(text::duration::parse);
     let requested = requested.filter(|limit| !limit.is_zero());
-    match (requested, exec_timeout) {
+    match (requested, head.exec_timeout(exec_timeout)) {
         (Some(requested), Some(max)) => Some(requested.min(max)),
         (requested, max) => requested.or(max),
     }

@@ -61,6 +61,7 @@ impl Serializing {
 
     /// Runs the process and returns its complete output. Dropping the future kills the process and its children.
     async fn output(&self, request: Request) -> Result<Content, Failure> {
+        let limit = request.head.exec_timeout(self.fork.exec_timeout);
         let Running {
             stdout,
             group,
@@ -69,7 +70,7 @@ impl Serializing {
             ..
         } = self.fork.start(request)?;
         let finished = self.finish(stdout, group, exit_receiver);
-        let (content, status) = match self.fork.exec_timeout {
+        let (content, status) = match limit {
             Some(limit) => tokio::time::timeout(limit, finished)
                 .await
                 .map_err(|_| Failure::TimedOut(GoDuration(limit)))??,

@@ -3,6 +3,8 @@
 //! The status is sent before any output, so it is 200 unless the process cannot be started. If the process fails later,
 //! the response simply ends and the log shows 500. On a timeout the connection is closed instead ([`crate::deadline`]),
 //! so that the caller can see that the response is incomplete.
+//!
+//! A scheduled run needs the result more than the stream, so it gets the end of the output once the process has exited.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -11,7 +13,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use http1::Response;
 use http1::name::CONTENT_TYPE;
 use hyper::{Method, StatusCode};
@@ -19,7 +21,7 @@ use tokio::time::timeout;
 
 use super::content::Content;
 use super::fork::{Failure, Fork, Running};
-use super::timed_error_response;
+use super::{set_duration, timed_error_response};
 use crate::children::Children;
 use crate::config::{Config, Fprocess};
 use crate::deadline::{Limit, Reason};
@@ -44,6 +46,8 @@ impl Streaming {
 
     pub(crate) async fn call(&self, request: Request, started: Instant) -> Response<Content> {
         let wants_body = request.head.method != Method::HEAD;
+        let is_scheduled = request.head.scheduled.is_some();
+        let limit = request.head.exec_timeout(self.fork.exec_timeout);
         let mut running = match self.fork.start(request) {
             Ok(running) => running,
             Err(error) => {
@@ -52,9 +56,23 @@ impl Streaming {
             }
         };
         let upload_started = running.upload_started.take();
-        let limit = self.fork.exec_timeout;
         // `Duration::MAX` acts as no limit.
         let max_duration = limit.unwrap_or(Duration::MAX);
+        if is_scheduled {
+            let end = timeout(max_duration, read_end(running)).await;
+            return match end.unwrap_or(Err(Failure::TimedOut(GoDuration(max_duration)))) {
+                Ok(end) => {
+                    let mut response = Response::new(StatusCode::OK, Content::Whole(end));
+                    response.headers.append(CONTENT_TYPE, &self.fork.content_type);
+                    set_duration(&mut response.headers, started);
+                    response
+                }
+                Err(error) => {
+                    log!("Function failed: {error}");
+                    timed_error_response(StatusCode::INTERNAL_SERVER_ERROR, error, started)
+                }
+            };
+        }
         let mut output = Box::new(Output {
             running: Some(running),
             buffer: BytesMut::new(),
@@ -81,6 +99,21 @@ impl Streaming {
         response.headers.append(CONTENT_TYPE, &self.fork.content_type);
         response
     }
+}
+
+/// Waits for the process to succeed, and returns the last [`CHUNK_SIZE`] bytes of its output.
+async fn read_end(mut running: Running) -> Result<Bytes, Failure> {
+    let (mut buffer, mut reading, mut end) = (BytesMut::new(), true, BytesMut::new());
+    while let Some(chunk) =
+        poll_fn(|context| Output::poll_running(&mut running, &mut buffer, &mut reading, context)).await?
+    {
+        end.extend_from_slice(&chunk);
+        end.advance(end.len().saturating_sub(CHUNK_SIZE));
+        // A process that never stops writing must not keep the time limit from being checked.
+        tokio::task::yield_now().await;
+    }
+    running.group.detach();
+    Ok(end.freeze())
 }
 
 /// A running process's output. Dropping it early kills the process and its children.

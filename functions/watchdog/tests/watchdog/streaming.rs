@@ -392,3 +392,30 @@ fn http_1_0_response_is_not_chunked() {
     assert_eq!((response.status, response.text()), (200, "plain\n"));
     assert_eq!(response.header("transfer-encoding"), None);
 }
+
+const SCHEDULED: (&str, &str) = ("x-bramble-job-limit", "run 2748 600000 true");
+
+#[test]
+fn scheduled_run_outlasts_the_timeouts_of_other_calls() {
+    for mode in ["streaming", "serializing"] {
+        let limits = [("mode", mode), ("exec_timeout", "100ms"), ("write_timeout", "1s")];
+        let watchdog = Watchdog::for_script("sleep 1.2; echo \"done$Http_X_Bramble_Job_Limit\"", &limits);
+
+        let response = watchdog.request("POST", "/", &[SCHEDULED], b"");
+
+        assert_eq!((response.status, response.text()), (200, "done\n"), "{mode}");
+    }
+}
+
+#[test]
+fn scheduled_run_reports_its_failure_and_tags_its_log() {
+    let watchdog = Watchdog::for_script("echo started; echo dry >&2; exit 3", &[]);
+
+    let response = watchdog.request("POST", "/", &[SCHEDULED], b"");
+
+    assert_eq!(response.status, 500);
+    wait::until("the last line", || {
+        watchdog.log().contains("stderr: [run 00000abc]\n")
+    });
+    assert!(watchdog.log().contains("stderr: [run 00000abc] dry\n"));
+}

@@ -52,6 +52,7 @@ use crate::log::log;
 use crate::log_sink::{self, Stream};
 use crate::mode::Content;
 use crate::request::{Head, Request};
+use crate::scheduled::Handler;
 use crate::scratch::{Excess, Scratch};
 use crate::usage::out_of_memory_kills;
 
@@ -222,13 +223,14 @@ impl Source {
             self.put_files_back();
         }
         let (source, running) = (self.clone(), self.running.clone());
+        let scheduled = head.scheduled.map(|_| Handler::start());
         let exchange = async move {
             let started = Instant::now();
             let result = pool
                 .exchange(CALL, encode_head(head), body.to_bytes(), limit, Some(client))
                 .await;
             let result = source.check_files(&pool, started, result);
-            drop((pool, permit, running));
+            drop((pool, permit, running, scheduled));
             if source.is_quiet() {
                 source.put_files_back();
             }
