@@ -6,7 +6,9 @@ use api::ReplicaId;
 use http1::{Headers, Name};
 use tokio::time::Instant;
 
-use crate::{count::nested_call::NestedCall, delay::Delay, headers::JOB_LIMIT};
+use crate::{
+    count::nested_call::NestedCall, delay::Delay, headers::JOB_LIMIT, scheduled_call::ScheduledCall,
+};
 
 /// This state crosses a hop as another value of this header. Gateways remove it from clients' requests, so it cannot be
 /// forged.
@@ -15,7 +17,7 @@ const HEADER: Name = JOB_LIMIT;
 /// The start of that value. The depth, the milliseconds until the deadline, and the tried replicas follow.
 const PREFIX: &str = "hop ";
 
-/// The state of a call that is nested, or has waited for a load.
+/// The state of a call that is nested or scheduled, or has waited for a load.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts {
     pub(crate) depth: u8,
@@ -29,6 +31,8 @@ pub(crate) struct Attempts {
     pub(crate) delay: Option<Delay>,
     /// The version of the source code that the call asks for, which limits the replicas that it may move to.
     pub(crate) version: Option<u64>,
+    /// Set if the call is a scheduled run.
+    pub(crate) scheduled: Option<ScheduledCall>,
 }
 
 impl Attempts {
@@ -44,6 +48,7 @@ impl Attempts {
             depth,
             deadline: left.and_then(|left| Instant::now().checked_add(left)),
             tried: fields.map_while(|replica| replica.parse().ok()).collect(),
+            scheduled: ScheduledCall::read(headers),
             ..Self::default()
         }))
     }

@@ -11,6 +11,7 @@ use api::{
     FunctionName, Message, NodeId, ReplicaId,
     leader::sync::{BRIEF_COUNTERS, FunctionCounters, RouteChanges, Routes},
     memory::Obstacle,
+    queue::runs::ProgressRequest,
     text::metrics::Metrics,
 };
 use bytes::Bytes;
@@ -48,6 +49,7 @@ use crate::{
     request::Outgoing,
     route::router::Router,
     runs::{self, RunCall},
+    scheduled::{RunSighting, ScheduledRuns},
     send::Sender,
     table::shared::SharedTable,
     this_node::ThisNode,
@@ -72,6 +74,7 @@ struct Parts {
     job_times: Arc<JobTimes>,
     node: Arc<ThisNode>,
     masks: Masks,
+    scheduled: Arc<ScheduledRuns>,
 }
 
 impl Gateway {
@@ -96,10 +99,12 @@ impl Gateway {
             config.wait_limit,
         ));
         let masks = Masks::default();
+        let scheduled = Arc::new(ScheduledRuns::new(table.clone()));
         let sender = Arc::new(Sender::new(
             node.clone(),
             loads.clone(),
             masks.clone(),
+            scheduled.clone(),
             client.clone(),
         ));
         let router = Router::new(
@@ -143,6 +148,7 @@ impl Gateway {
             job_times,
             node,
             masks,
+            scheduled,
         }))
     }
 
@@ -221,9 +227,20 @@ impl Gateway {
     }
 
     /// Forwards a queued request for `/function/{name}[.{namespace}][/path]` to a replica. The response must start
-    /// within `min_timeout`, or within the function's own limit if that is longer.
+    /// within `min_timeout`, or within the function's own limit if that is longer. A request with the extension
+    /// [`ScheduledCall`](crate::ScheduledCall) is a scheduled run, and brings its limit with it.
     pub async fn invoke_queued(&self, request: Request<Bytes>, min_timeout: Duration) -> Response<Body> {
         self.0.entrance.invoke_queued(request, min_timeout).await
+    }
+
+    /// Sets the scheduled runs that this node's controller has started, and whose results it is going to record.
+    pub fn claim_scheduled(&self, keys: BTreeSet<u32>) {
+        self.0.scheduled.set_claims(keys);
+    }
+
+    /// Finds out what has become of a scheduled run on this node.
+    pub async fn find_scheduled(&self, request: &ProgressRequest) -> RunSighting {
+        self.0.scheduled.find(request).await
     }
 
     // Errors and secrets.

@@ -24,6 +24,7 @@
 //! - `table` maps functions to replicas, and keeps the `connections` to them. It is in memory, and the agent replaces it
 //!   when the leader sends a new one. A warm call therefore involves neither Raft nor the `controllers`.
 //! - `request`, `caller`, `attempts`, `delay`, `status` and `timeline` describe a call in flight.
+//! - `scheduled_call` marks a scheduled run, and `scheduled` follows it on its replica's node.
 //! - `path`, `headers` and `responses` define what is sent and received.
 //! - `mask` removes the values of secrets from errors, and lets the agent do the same for logs.
 //! - `config`, `this_node` and `job_times` hold the node's settings.
@@ -53,6 +54,8 @@ mod request;
 mod responses;
 mod route;
 mod runs;
+mod scheduled;
+mod scheduled_call;
 mod send;
 mod status;
 mod table;
@@ -92,6 +95,8 @@ pub use responses::{
     CRON_CONNECTOR_NOTICE, denial_response, line_response, message_response, refuse_bad_host, text_response,
 };
 pub use runs::RunCall;
+pub use scheduled::{RunSighting, was_not_run};
+pub use scheduled_call::ScheduledCall;
 pub use timeline::{HelperStep, Step};
 pub use wake::{
     holding::Hold,

@@ -13,6 +13,7 @@ use crate::{
     attempts::Attempts,
     body::request_body::{RequestBody, Source},
     headers::{never_index, set_upgrade, upgrade_protocol},
+    scheduled_call::ScheduledCall,
     timeline::{Step, Trace},
 };
 
@@ -59,7 +60,7 @@ pub(crate) struct Outgoing {
     pub(crate) upgrade: Option<Box<Upgrade>>,
     /// Set if the call has asked for a timeline.
     pub(crate) trace: Option<Box<Trace>>,
-    /// Set if the call is nested, or has waited for a load.
+    /// Set if the call is nested or scheduled, or has waited for a load.
     pub(crate) attempts: Option<Box<Attempts>>,
 }
 
@@ -116,6 +117,11 @@ impl Outgoing {
 
     pub(crate) fn depth(&self) -> u8 {
         self.attempts.as_ref().map_or(0, |attempts| attempts.depth)
+    }
+
+    /// Returns the scheduled run that this request makes, if any.
+    pub(crate) fn scheduled(&self) -> Option<ScheduledCall> {
+        self.attempts.as_ref()?.scheduled
     }
 
     /// Starts the next step in the call's timeline, if it has one.

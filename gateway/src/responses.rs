@@ -27,7 +27,7 @@ pub(crate) const RETRY_AFTER: Name = Name::new("retry-after");
 const WWW_AUTHENTICATE: Name = Name::new("www-authenticate");
 
 /// The value of the [`INTERNAL`] header when a watchdog responds with status 429.
-const LIMITER: &[u8] = b"faas-middleware";
+pub(crate) const LIMITER: &[u8] = b"faas-middleware";
 
 /// The reason for refusing a forwarded call when this node has no reachable replica of the function.
 pub(crate) const REPLICA_GONE: &str = "replica-gone";

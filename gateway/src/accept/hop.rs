@@ -70,6 +70,9 @@ impl Hops {
         credentials::withhold(&mut outgoing.headers);
         outgoing.attempts = Attempts::read(&outgoing.headers);
         self.job_times.set_header(&mut outgoing.headers);
+        if let Some(run) = outgoing.scheduled() {
+            run.write(&mut outgoing.headers);
+        }
         if outgoing.headers.contains(TIMELINE) {
             outgoing.trace = self.traces.for_hop(&mut outgoing.headers);
         }

@@ -31,6 +31,7 @@ use crate::{
     request::Outgoing,
     responses::{self, BoxedResponse},
     route::{arrival::Arrivals, router::Router},
+    scheduled_call::ScheduledCall,
     send::tunnel,
     table::{Table, shared::SharedTable},
     timeline::Traces,
@@ -146,6 +147,9 @@ impl Entrance {
         min_timeout: Duration,
     ) -> BoxedResponse {
         self.job_times.set_header(&mut outgoing.headers);
+        if let Some(run) = outgoing.scheduled() {
+            run.write(&mut outgoing.headers);
+        }
         let Some(called) = path::parse_public(outgoing.target.as_str()) else {
             return responses::no_such_path();
         };
@@ -188,7 +192,7 @@ impl Entrance {
         }
         let mut call = Call::start(entry.counts.clone());
         let max_calls = self.max_calls;
-        let mut response = if call.concurrent_calls() > max_calls {
+        let mut response = if call.concurrent_calls() > max_calls && outgoing.scheduled().is_none() {
             if nested.is_some_and(|nested| nested.load.work.delays.was_recursive(Duration::ZERO)) {
                 responses::too_many_recursive_calls(entry.function.name(), max_calls)
             } else {
@@ -277,6 +281,9 @@ impl Entrance {
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
         // A queued call outlives the call that queued it, so it does not inherit that call's deadline.
         outgoing.headers.remove(&[headers::TIME_LEFT]);
+        if let Some(run) = parts.extensions.get::<ScheduledCall>() {
+            outgoing.attempts.get_or_insert_default().scheduled = Some(*run);
+        }
         let origin = Origin::Queue(
             parts
                 .extensions

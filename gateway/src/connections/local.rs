@@ -47,6 +47,9 @@ pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
 /// The header with which a watchdog's health check reports the number of running handlers.
 const RUNNING: Name = Name::new("x-bramble-running");
 
+/// The header with which it reports how many of those are scheduled runs.
+const SCHEDULED: Name = Name::new("x-bramble-scheduled");
+
 /// The header with which it reports their time limit, in milliseconds.
 const TIME_LIMIT: Name = Name::new("x-bramble-time-limit");
 
@@ -126,6 +129,13 @@ impl Local {
         let running = number(&self.health(CONNECT_TIMEOUT).await?, RUNNING);
         self.is_silent.store(running.is_none(), Relaxed);
         Ok(running)
+    }
+
+    /// Asks the replica how many scheduled runs it may have. Returns `None` if it cannot tell.
+    pub(crate) async fn scheduled_handlers(&self) -> Result<Option<u32>, LocalError> {
+        let headers = self.health(CONNECT_TIMEOUT).await?;
+        // The previous release's watchdog does not tell them from other calls.
+        Ok(number(&headers, SCHEDULED).or_else(|| number(&headers, RUNNING)))
     }
 
     /// Returns the time limit that the replica's image sets for a call, if the replica reports it.

@@ -43,6 +43,8 @@ pub struct Activity {
     pub depth: u8,
     /// Whether the replica has a nested call or a job open.
     pub is_calling: bool,
+    /// Whether one of those calls is a scheduled run, which may outlast the function's time limit.
+    pub has_scheduled_run: bool,
     /// The time since a call last finished running, or `None` if none has.
     pub idle_for: Option<Duration>,
 }
@@ -142,6 +144,8 @@ pub(crate) struct Work {
     calling: AtomicU32,
     /// The number of console runs, to which the function's time limit does not apply.
     pub(crate) runs: AtomicU32,
+    /// The number of scheduled runs that are going. They keep the replica busy even without a call.
+    pub(crate) scheduled: AtomicU32,
     pub(crate) last_sent: Moment,
     last_finished: Moment,
     /// When a client last left, if its handler may still be running.
@@ -158,7 +162,7 @@ impl Work {
     }
 
     pub(crate) fn in_flight(&self) -> u32 {
-        self.in_flight.load(SeqCst)
+        self.in_flight.load(SeqCst).max(self.scheduled.load(SeqCst))
     }
 
     pub(crate) fn activity(&self) -> Activity {
@@ -169,7 +173,15 @@ impl Work {
             started: self.started.load(Relaxed),
             depth: self.depths.lock().last_key_value().map_or(0, |(depth, _)| *depth),
             is_calling: self.calling.load(SeqCst) > 0,
+            has_scheduled_run: self.scheduled.load(SeqCst) > 0,
             idle_for: self.last_finished.elapsed(),
+        }
+    }
+
+    pub(crate) fn end_scheduled(&self) {
+        self.last_finished.set(Instant::now());
+        if self.scheduled.fetch_sub(1, SeqCst) == 1 {
+            self.signals.activity_changed();
         }
     }
 
@@ -298,6 +310,7 @@ pub(crate) struct LocalCall {
     turn: Option<Turn>,
     depth: u8,
     stage: Stage,
+    is_watched: bool,
 }
 
 impl LocalCall {
@@ -316,6 +329,7 @@ impl LocalCall {
             turn: None,
             depth,
             stage,
+            is_watched: true,
         }
     }
 
@@ -349,6 +363,11 @@ impl LocalCall {
         before
     }
 
+    /// Leaves it to the caller to keep the replica busy if this call is abandoned.
+    pub(crate) fn leave_unwatched(&mut self) {
+        self.is_watched = false;
+    }
+
     /// Records that the request has not reached the replica after all.
     pub(crate) fn wait_again(&mut self) {
         self.enter_stage(Stage::Waiting);
@@ -379,7 +398,7 @@ impl Drop for LocalCall {
         match stage {
             Stage::Waiting => {}
             Stage::Sent | Stage::Responding => {
-                if let Some(handlers) = work.signals.handlers.get() {
+                if let Some(handlers) = work.signals.handlers.get().filter(|_| self.is_watched) {
                     handlers.keep_busy(Self::enter(self.load.clone(), self.depth, Stage::Finished));
                 }
             }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use api::{memory::Obstacle, protection::Denial};
+use api::{memory::Obstacle, protection::Denial, queue::runs::LIMIT_GRACE};
 use http::StatusCode;
 use tokio::{
     sync::watch,
@@ -79,7 +79,8 @@ impl Router {
         let mut retry = Retry::default();
         let mut changes = None;
         loop {
-            let has_turn = !entry.is_limited || call.has_turn();
+            // A scheduled run skips the callers that wait here, and takes the replica's next turn.
+            let has_turn = !entry.is_limited || outgoing.scheduled().is_some() || call.has_turn();
             let pick = |skip| {
                 choose_next(
                     &entry.targets,
@@ -104,7 +105,10 @@ impl Router {
             };
             call.stop_waiting();
             call.assign_to(&target.load);
-            let limit = entry.invoke_limit().max(min_timeout);
+            let least = outgoing
+                .scheduled()
+                .map_or(min_timeout, |run| run.limit + LIMIT_GRACE);
+            let limit = entry.invoke_limit().max(least);
             let outcome = {
                 let is_uploading = outgoing.source.progress();
                 let response = pin!(self.sender.send(target, &entry, rest_at, outgoing));

@@ -22,6 +22,7 @@ use crate::{
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
+    scheduled::ScheduledRuns,
     table::Target,
     this_node::ThisNode,
     timeline::Step,
@@ -32,7 +33,7 @@ use crate::{
 /// pick such a replica because it cannot see other gateways' calls to a remote replica.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How long a call that cannot be resent waits for a replica that is at its concurrency limit.
+/// How long a scheduled run, or a call that cannot be resent, waits for a replica that is at its concurrency limit.
 const LONG_QUEUE_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The delay before retrying when a watchdog reports that its function is still processing an abandoned call.
@@ -44,11 +45,22 @@ pub(crate) struct Delivery {
     node: Arc<ThisNode>,
     loads: Arc<LoadWaits>,
     masks: Masks,
+    scheduled: Arc<ScheduledRuns>,
 }
 
 impl Delivery {
-    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>, masks: Masks) -> Self {
-        Self { node, loads, masks }
+    pub(crate) fn new(
+        node: Arc<ThisNode>,
+        loads: Arc<LoadWaits>,
+        masks: Masks,
+        scheduled: Arc<ScheduledRuns>,
+    ) -> Self {
+        Self {
+            node,
+            loads,
+            masks,
+            scheduled,
+        }
     }
 
     /// Sends the request to the local replica `target`, once that is loaded. The response carries this node's name.
@@ -66,7 +78,7 @@ impl Delivery {
         let mut known = target.loaded();
         let delays = &target.load.work.delays;
         Attempts::erase(&mut outgoing.headers);
-        let (result, sent, earlier_ms) = loop {
+        let (result, sent, earlier_ms, run) = loop {
             let loaded;
             let local = match known.take() {
                 Some(local) if !target.load.gate.is_closed() => local,
@@ -82,8 +94,8 @@ impl Delivery {
             };
             if target.load.limit().is_some() {
                 outgoing.enter(Step::Queue);
-                let is_short = outgoing.source.is_short();
-                let max_wait = if is_short {
+                let may_move = outgoing.source.is_short() && outgoing.scheduled().is_none();
+                let max_wait = if may_move {
                     QUEUE_TIMEOUT
                 } else {
                     LONG_QUEUE_TIMEOUT
@@ -96,13 +108,20 @@ impl Delivery {
             let sent = local_call.run();
             let earlier_ms = delays.total_ms();
             let path = &outgoing.target.as_str()[rest_at..];
-            let result = if outgoing.upgrade.is_some() {
+            let mut run = outgoing.scheduled().map(|call| {
+                local_call.leave_unwatched();
+                self.scheduled.follow(call, target, local)
+            });
+            let mut result = if outgoing.upgrade.is_some() {
                 Box::pin(upgrade(local, outgoing, path)).await
             } else {
                 local.send(outgoing, path).await
             };
+            if let Some(run) = &mut run {
+                run.record(&mut result);
+            }
             if !matches!(result, Err(LocalError::Retired)) {
-                break (result, sent, earlier_ms);
+                break (result, sent, earlier_ms, run);
             }
             local_call.wait_again();
         };
@@ -149,6 +168,9 @@ impl Delivery {
             delay.add_to(&mut response.headers);
         }
         report_delay(outgoing, &mut response);
+        if let Some(run) = run {
+            response.body = run.attach(std::mem::take(&mut response.body));
+        }
         response.body.attach_local_call(local_call);
         Ok(response)
     }

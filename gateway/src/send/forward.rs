@@ -48,7 +48,12 @@ impl Forwarding {
         let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());
         let sent_ms = self.node.now_ms();
         let is_prompt = target.load.is_prompt(sent_ms);
-        let mut response = match remote.send(&self.client, outgoing, &path, is_prompt).await {
+        // A request is sent again if its serial connection is closed, which must never repeat a scheduled run.
+        let serial = match outgoing.scheduled() {
+            Some(_) => None,
+            None => remote.send(&self.client, outgoing, &path, is_prompt).await,
+        };
+        let mut response = match serial {
             Some(sent) => sent?,
             // Boxed, so that other calls do not pay for the size of this future.
             None => Box::pin(self.request(remote.peer, path, outgoing)).await?,

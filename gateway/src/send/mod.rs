@@ -12,6 +12,7 @@ use crate::{
     mask::Masks,
     request::{AttemptError, Outgoing},
     responses::BoxedResponse,
+    scheduled::ScheduledRuns,
     send::{deliver::Delivery, forward::Forwarding},
     table::{Entry, ReplicaLocation, Target},
     this_node::ThisNode,
@@ -26,9 +27,15 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>, masks: Masks, client: Client) -> Self {
+    pub(crate) fn new(
+        node: Arc<ThisNode>,
+        loads: Arc<LoadWaits>,
+        masks: Masks,
+        scheduled: Arc<ScheduledRuns>,
+        client: Client,
+    ) -> Self {
         Self {
-            local: Delivery::new(node.clone(), loads, masks),
+            local: Delivery::new(node.clone(), loads, masks, scheduled),
             remote: Forwarding::new(node, client),
         }
     }

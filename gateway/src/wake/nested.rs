@@ -74,7 +74,8 @@ pub(crate) async fn nest(
 /// Returns the time left for the caller's newest call, since a plain request does not say which call made it.
 async fn time_left(table: &SharedTable, job_times: &JobTimes, nested: &NestedCall) -> Option<Duration> {
     let function = nested.load.function.get()?;
-    if nested.load.work.runs.load(Relaxed) > 0 || job_times.has_job(function) {
+    let work = &nested.load.work;
+    if work.runs.load(Relaxed) > 0 || work.scheduled.load(Relaxed) > 0 || job_times.has_job(function) {
         return None;
     }
     let configured = table.load().routes.functions.get(function)?.limit_s;
@@ -85,5 +86,5 @@ async fn time_left(table: &SharedTable, job_times: &JobTimes, nested: &NestedCal
             local.time_limit().await?
         }
     };
-    limit.checked_sub(nested.load.work.last_sent.elapsed()?)
+    limit.checked_sub(work.last_sent.elapsed()?)
 }

@@ -18,6 +18,7 @@ mod limits;
 mod nested;
 mod obstacles;
 mod protection;
+mod scheduled;
 mod serial;
 mod timeline;
 mod unloading;

@@ -18,3 +18,4 @@ pub(crate) mod node_port;
 pub(crate) mod proxy;
 mod recursion;
 pub(crate) mod router;
+mod scheduled_runs;

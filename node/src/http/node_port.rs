@@ -16,6 +16,7 @@ use api::{
     jobs::protocol::{REPORT_PATH, START_PATH},
     leader::sync::{HTTP_PORT_HEADER, KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     names::{CLAIM_PATH, NameClaim},
+    queue::runs::PROGRESS_PATH,
     updates::{STICK_UPDATE_PATH, UPDATE_PATH},
 };
 use axum::body::Body as AxumBody;
@@ -36,7 +37,7 @@ use transport::{Hosts, Identity, PeerId, read_value};
 
 use crate::{
     control::supervisor::LocalController,
-    http::{forward, metrics},
+    http::{forward, metrics, scheduled_runs},
 };
 
 /// The maximum size of a request for logs.
@@ -150,6 +151,9 @@ impl NodePort {
         if path == LOGS_PATH {
             return Ok(self.stream_logs(peer, request).await);
         }
+        if path == PROGRESS_PATH {
+            return Ok(Box::pin(self.report_run(peer, request)).await);
+        }
         if path.starts_with(SELF_TEST_PATH) {
             return Ok(self.doctor.handle(peer, request).await);
         }
@@ -208,6 +212,18 @@ impl NodePort {
             Ok::<_, serde_json::Error>(Frame::data(Bytes::from(line)))
         });
         Response::new(Body::other(StreamBody::new(lines)))
+    }
+
+    /// Reports on a scheduled run. Only controllers may ask, because the report includes the run's log.
+    async fn report_run(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
+        if !self.gateway.routes().controllers.contains(&peer) {
+            return empty(StatusCode::FORBIDDEN);
+        }
+        let Some(query) = read_value(request.into_body(), MAX_LOGS_REQUEST_BYTES).await else {
+            return empty(StatusCode::BAD_REQUEST);
+        };
+        let report = scheduled_runs::report(&self.gateway, &self.logs, &query).await;
+        Response::new(Body::from(Bytes::from(encode(&report))))
     }
 }
 

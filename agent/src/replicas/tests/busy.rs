@@ -12,6 +12,7 @@ const WAITING: Activity = Activity {
     answered: 0,
     depth: 0,
     is_calling: false,
+    has_scheduled_run: false,
     idle_for: None,
 };
 
