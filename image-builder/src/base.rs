@@ -78,6 +78,9 @@ const PACKAGES: &[&str] = &[
     "python3",
     // For downloading the packages in a function's requirements.txt.
     "python3-pip",
+    // Wheels may assume these libraries.
+    "libatomic1",
+    "libstdc++6",
     // The MQTT broker for the app store's Mosquitto app, which must work offline.
     "mosquitto",
     // File system tools for the SD card, and for USB disks that hold volumes.

@@ -65,16 +65,36 @@ const NAMES: [&str; 25] = [
 /// The distributions whose metadata is named differently from their module's file or folder.
 const DISTRIBUTIONS: [&str; 4] = ["paho_mqtt", "pillow", "pyserial", "spidev"];
 
-/// System libraries that wheels expect to find. They are listed here because Python itself might not depend on them.
-const WHEEL_LIBRARIES: [&str; 8] = [
+/// The system libraries that wheels may use without including them: those in auditwheel's manylinux policies, and three
+/// that only PEP 513 allowed. Replicas get the ones that the host has.
+pub(super) const WHEEL_LIBRARIES: [&str; 27] = [
+    "libanl.so.1",
     "libatomic.so.1",
+    "libc.so.6",
+    "libcrypt.so.1",
     "libdl.so.2",
+    "libexpat.so.1",
     "libgcc_s.so.1",
+    "libGL.so.1",
+    "libglib-2.0.so.0",
+    "libgobject-2.0.so.0",
+    "libgthread-2.0.so.0",
+    "libICE.so.6",
+    "libm.so.6",
+    "libmvec.so.1",
+    "libncursesw.so.5",
+    "libnsl.so.1",
+    "libpanelw.so.5",
     "libpthread.so.0",
     "libresolv.so.2",
     "librt.so.1",
+    "libSM.so.6",
     "libstdc++.so.6",
     "libutil.so.1",
+    "libX11.so.6",
+    "libXext.so.6",
+    "libXrender.so.1",
+    "libz.so.1",
 ];
 
 /// The parts of the Python kit that are installed on this host.
@@ -179,10 +199,11 @@ fn entries(packages: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-/// Asks the dynamic loader which shared libraries the kit's compiled modules need, and returns its output. No module
-/// code is executed.
+/// Asks the dynamic loader which shared libraries the kit's compiled modules and [`WHEEL_LIBRARIES`] need, and returns its
+/// output. None of their code is executed.
 fn needed_libraries(program: &Path, libraries: &Path, suffix: &str) -> io::Result<String> {
-    let mut modules = Vec::new();
+    let mut modules = Vec::from(WHEEL_LIBRARIES.map(|name| libraries.join(name)));
+    modules.retain(|library| library.exists());
     for name in NAMES {
         compiled_modules(&Path::new(PACKAGES).join(name), suffix, 1, &mut modules);
     }

@@ -193,6 +193,36 @@ mod tests {
     }
 
     #[test]
+    fn libraries_that_wheels_may_assume_are_provided_with_their_dependencies() {
+        use crate::images::builtin::{kit::WHEEL_LIBRARIES, shell};
+        let python = find().unwrap();
+        let folder = Path::new("/usr/lib").join(query_dependencies(PROGRAM).unwrap().multiarch);
+        let names = WHEEL_LIBRARIES
+            .into_iter()
+            .chain(["libmvec.so.1", "libnsl.so.1", "libanl.so.1"]);
+        let present: Vec<_> = names
+            .map(|name| folder.join(name))
+            .filter(|path| path.exists())
+            .collect();
+        let traced = Command::new(PROGRAM)
+            .env("LD_TRACE_LOADED_OBJECTS", "1")
+            .env("LD_PRELOAD", std::env::join_paths(&present).unwrap())
+            .output();
+        let traced = String::from_utf8(traced.unwrap().stdout).unwrap();
+        assert!(
+            present.len() > 5 && shell::libraries(&traced).count() > 5,
+            "{traced}"
+        );
+        for image in [python.slim(), python] {
+            let paths: Vec<_> = image.files.iter().chain(image.links.keys()).collect();
+            for library in shell::libraries(&traced) {
+                let is_provided = paths.iter().any(|path| path.file_name() == library.file_name());
+                assert!(is_provided, "{} is missing", library.display());
+            }
+        }
+    }
+
+    #[test]
     fn interpreters_own_time_zones_are_included() {
         let zones = tempfile::tempdir().unwrap();
         let like_conda = format!(
