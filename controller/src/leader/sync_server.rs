@@ -10,7 +10,7 @@ use api::{
     leader::sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncRequest, SyncResponse},
 };
 use cluster::{
-    Action, NodeAction, PlacementAction, State,
+    Action, LeaderMemory, NodeAction, PlacementAction, State,
     leader::{sync, too_old},
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -62,7 +62,7 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     let Ok(actions) = received else {
         return SyncResponse::NotAdmitted;
     };
-    if bramble.memory().has_new_callers(&request) {
+    if bramble.memory().has_new_callers(&request) || LeaderMemory::has_trial_results(&snapshot, &request) {
         bramble.wake.notify_one();
     }
     // Release the state, because applying a command copies it if another `Arc` is still held.

@@ -7,7 +7,7 @@ use api::{
 };
 
 use crate::{
-    functions::{Function, secrets::SecretName},
+    functions::{Function, fallback::Stage, secrets::SecretName},
     state::{
         State,
         activity::{About, Kind},
@@ -208,6 +208,15 @@ impl Change<'_> {
     pub(crate) fn renewed(&self, function: &Function) -> Function {
         let mut renewed = function.clone();
         renewed.keep_older(function);
+        // Code that has failed keeps a replica for the editor.
+        if function.fallback_code().is_some()
+            && let Some(fallback) = renewed
+                .fallback
+                .as_mut()
+                .filter(|kept| kept.stage == Stage::Failed)
+        {
+            fallback.stage = Stage::NotReady;
+        }
         renewed.version = self.revision;
         renewed.retain_older(|version| has_version(self.state, &function.spec.name, version));
         renewed

@@ -8,6 +8,9 @@
 //!
 //! An update starts again after a deployment, after saved code, or if its fallback keeps crashing. The function's spec
 //! always stays as the user deployed it. `placement::probation` decides the transitions.
+//!
+//! That is a *settings update*, whose versions have separate replicas. In a *code update*, the same replicas hold both
+//! versions' code. It goes from `Starting` to `Failed`, or passes as soon as they have loaded the new code.
 
 mod action;
 mod apply;
@@ -20,7 +23,7 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use action::{FallbackAction, keep_fallback};
+pub use action::{FallbackAction, Proven, keep_fallback};
 pub(crate) use apply::has_worked;
 
 use crate::{
@@ -47,6 +50,13 @@ pub struct Fallback {
     /// The last version that proved itself, if this one was replaced during its own trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proven: Option<Box<Fallback>>,
+}
+
+impl Fallback {
+    /// Returns the number by which users know this version.
+    pub fn shown_number(&self) -> u64 {
+        self.number.unwrap_or(self.version)
+    }
 }
 
 /// The progress of an update that has yet to prove itself.
@@ -89,6 +99,20 @@ impl Function {
         self.older_sources
             .get(&self.version)
             .filter(|_| fallback.version == self.version)
+    }
+
+    /// Whether `version` is a settings update that has not proved itself. That includes one that has been replaced, whose
+    /// remaining replicas must not start to take calls with broken code.
+    pub(crate) fn is_update(&self, version: u64) -> bool {
+        self.fallbacks()
+            .last()
+            .is_some_and(|oldest| oldest.version < version)
+            && self.fallbacks().all(|fallback| fallback.version != version)
+    }
+
+    /// Whether the update has data that the previous release cannot read, so that its verdicts may have some too.
+    pub(crate) fn has_numbered_versions(&self) -> bool {
+        !self.history.is_unused() || self.fallbacks().any(|fallback| fallback.number.is_some())
     }
 
     /// Returns the fallback, if it serves instead of the current version.

@@ -1,4 +1,4 @@
-//! Versions of a function's source code, the differences between them, and the rules for which nodes receive them.
+//! Versions of a function's source code, and the differences between them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,7 +6,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, FunctionSpec, Message, NodeId, Timestamp,
+    FunctionName, FunctionSpec, Message, Timestamp,
     functions::source::{DataFile, DataFiles, Runtime, Source},
     message,
 };
@@ -150,20 +150,6 @@ pub fn missing_source_error(image: &str) -> Message {
     )
 }
 
-/// Returns the newest source code that any replica of `function` on `node` should run.
-pub fn granted<'a>(
-    state: &'a State,
-    node: NodeId,
-    function: &FunctionName,
-) -> Option<&'a Arc<SourceVersion>> {
-    let found = state.function(function)?;
-    let replicas = state.replicas_of(function);
-    let local = replicas.filter(|(_, replica)| replica.node == node && !replica.is_draining());
-    local
-        .filter_map(|(_, replica)| found.source_of(replica.version))
-        .max_by_key(|version| version.version)
-}
-
 /// Returns a unified diff of each file from `before` to `after`. If there is no earlier version, all files are new.
 pub fn changes(before: Option<&Source>, after: &Source) -> String {
     let sources = before.into_iter().chain([after]);
@@ -185,5 +171,6 @@ pub fn changes(before: Option<&Source>, after: &Source) -> String {
 
 pub(crate) mod apply;
 pub mod earlier;
+pub mod grants;
 #[cfg(test)]
 mod tests;

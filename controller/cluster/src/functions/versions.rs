@@ -25,4 +25,10 @@ impl Function {
     pub fn code_number(&self) -> Option<u64> {
         Some(self.source.as_ref()?.version.min(self.number()))
     }
+
+    /// Whether a replica with the latest settings runs the latest version if its source code has the version `code`.
+    pub(crate) fn is_latest_code(&self, code: u64) -> bool {
+        // Such a replica never had code from before its settings.
+        self.number() == self.version || Some(code) >= self.code_number()
+    }
 }

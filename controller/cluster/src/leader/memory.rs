@@ -29,6 +29,7 @@ use crate::{
         lights,
         rates::Rates,
         totals::{self, LiveTotals},
+        trials::Attempts,
         usage::{self, UsageTotals},
     },
     memory::pools::{Scans, pools},
@@ -40,7 +41,7 @@ use crate::{
         reports::Reports,
     },
     placement::{
-        FunctionPrecondition, Replica,
+        FunctionPrecondition,
         autoscale::{Autoscaler, Load, decision},
         occupancy::occupancy,
         plan::{Plan, Rebalancer, plan},
@@ -86,6 +87,7 @@ pub struct LeaderMemory {
     autoscaler: Autoscaler,
     idle: IdleTracker,
     probation: Probation,
+    pub(super) attempts: Attempts,
     /// The pre-started sandboxes that nodes should keep ready, and the state revision at which they were chosen.
     pools: (Revision, Vec<Pool>),
     scans: Scans,
@@ -142,6 +144,7 @@ impl LeaderMemory {
             autoscaler: Autoscaler::default(),
             idle: IdleTracker::default(),
             probation: Probation::default(),
+            attempts: Attempts::default(),
             pools: (state.revision(), pools(state, &mut scans)),
             scans,
             waiting_since: BTreeMap::new(),
@@ -207,6 +210,7 @@ impl LeaderMemory {
                 .record(from, request.incarnation, &request.counters, now);
         }
         self.failures.record(state, from, request, now);
+        self.attempts.record(state, from, request, now);
         if let Some(replicas) = &request.replicas {
             self.usage.record(state, from, replicas, now);
         }
@@ -293,18 +297,14 @@ impl LeaderMemory {
     }
 
     fn judge_updates(&mut self, state: &State, plan: &Plan, now: Moment) -> Vec<Action> {
-        let reason = |id, replica: &Replica| {
-            let workload = self.workloads.get(&replica.node);
-            let report = workload.and_then(|workload| workload.replicas.get(&id));
-            let report = report.filter(|report| report.phase == replica.phase);
-            report.map_or(&replica.reason, |report| &report.reason).clone()
-        };
+        let workloads = &self.workloads;
+        let report = |node: NodeId, id: ReplicaId| workloads.get(&node)?.replicas.get(&id);
         self.probation.decide(&Evidence {
             state,
             draft: &|| Draft::from_reports(state, &self.reports),
             plan,
             waiting: &self.waiting_since,
-            reason: &reason,
+            report: &report,
             now,
         })
     }
@@ -390,6 +390,7 @@ impl LeaderMemory {
             .retain(|(name, _), _| state.function(name).is_some());
         self.rates.forget_removed(state);
         self.failures.forget_removed(state);
+        self.attempts.forget_removed(state);
         self.usage.forget_removed(state);
         self.jobs.forget_removed(state);
         self.totals.forget_removed(state);

@@ -14,7 +14,7 @@ pub mod replaced_files;
 pub mod sync;
 pub mod too_old;
 pub mod totals;
-mod trials;
+pub(crate) mod trials;
 pub mod usage;
 
 pub use action::LeaderAction;

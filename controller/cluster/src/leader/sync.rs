@@ -11,6 +11,7 @@ use api::{
     Devices, Message, NodeId, ReplicaId,
     access::shares::LOG_SHARE_LABEL,
     apps::HOSTS_LABEL,
+    functions::source::CodeFallback,
     leader::{
         sync::{DesiredReplica, Orders, Phase, ReplicaReport, SyncRequest},
         totals::Totals,
@@ -180,6 +181,8 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
             {
                 spec.env.insert("BRAMBLE_I2C_ALLOWED".to_owned(), "1".to_owned());
             }
+            let fallback_code = function.fallback_code();
+            let fallback_code = fallback_code.filter(|_| replica.version == function.version);
             let desired = DesiredReplica {
                 version: replica.version,
                 image: function.image_of(replica.version).cloned(),
@@ -189,8 +192,11 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
                     .unwrap_or_default(),
                 source: function.source_of(replica.version).map(|source| source.version),
                 egress: state.egress_of(function, replica.version),
-                fallback: None,
-                is_update: function.fallback.is_some() && replica.version == function.version,
+                fallback: fallback_code.map(|code| CodeFallback {
+                    version: code.version,
+                    is_rejected: function.active_fallback().is_some(),
+                }),
+                is_update: function.is_update(replica.version),
                 spec,
             };
             Some((id, desired))

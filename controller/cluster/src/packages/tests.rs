@@ -101,8 +101,8 @@ fn replicas_run_only_on_nodes_with_compatible_wheels() {
     assert_eq!(world.spread("game"), [(1, 2)]);
     let game = world.state.function(&name("game")).unwrap();
     assert_eq!(targets(&world.state, &game.spec).len(), 2);
-    let reason =
-        crate::placement::packages::lacking(&world.state, world.state.node(pi(2)).unwrap(), &game.spec);
+    let request = crate::placement::schedule::PlacementRequest::of(game);
+    let reason = crate::placement::packages::lacking(&world.state, world.state.node(pi(2)).unwrap(), request);
     assert_eq!(reason, Some(Reason::NoPackages(Some(python("armv7l")))));
 
     let world = world

@@ -128,6 +128,7 @@ impl Trial<'_> {
         let request = PlacementRequest {
             spec: &spec,
             image: image.as_ref(),
+            version: None,
         };
         let room = self.room(request, wanted, false, image_known);
         if fit.problem.is_none() {
@@ -153,6 +154,7 @@ impl Trial<'_> {
         let request = PlacementRequest {
             spec: &function.spec,
             image: image.as_ref(),
+            version: None,
         };
         Some(self.room(request, function.wanted, true, image_known))
     }

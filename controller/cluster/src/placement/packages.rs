@@ -6,7 +6,7 @@ use api::{FunctionSpec, packages::PythonFacts};
 
 use crate::{
     nodes::{Node, NodePhase},
-    placement::schedule::{Reason, meets},
+    placement::schedule::{PlacementRequest, Reason, meets},
     state::State,
 };
 
@@ -24,10 +24,16 @@ pub fn targets(state: &State, spec: &FunctionSpec) -> BTreeMap<String, PythonFac
     pythons.map(|python| (python.target(), python.clone())).collect()
 }
 
-/// Returns a reason if the function needs packages, but no wheels are locked for the Python on `node`.
-pub(crate) fn lacking(state: &State, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
-    let source = state.function(&spec.name)?.source.as_ref()?;
-    let (_, lock) = state.packages().lock_of(&source.source)?;
+/// Returns a reason if the replica needs packages, but no wheels are locked for the Python on `node`.
+pub(crate) fn lacking(state: &State, node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
+    let function = state.function(&request.spec.name)?;
+    let version = request.version.unwrap_or(function.version);
+    // Code that has failed its trial must not keep its fallback off a node.
+    let fallback = function.fallback_code().filter(|_| version == function.version);
+    let serving = fallback.filter(|_| function.active_fallback().is_some());
+    let (_, lock) = state
+        .packages()
+        .lock_of(&serving.or(function.source_of(version))?.source)?;
     let python = node.facts.python.as_ref();
     let is_locked = python.is_some_and(|python| lock.targets.contains_key(&python.target()));
     (!is_locked).then(|| Reason::NoPackages(python.cloned()))

@@ -1,17 +1,27 @@
 //! Judges the updates of functions, and so decides when a fallback serves ([`crate::functions::fallback`]).
 
+pub(crate) mod load;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use api::{FunctionName, Message, ReplicaId, leader::sync::Phase, message};
+use api::{
+    FunctionName, Message, NodeId, ReplicaId,
+    leader::sync::{Phase, ReplicaReport},
+    message,
+};
 
+use self::{
+    load::{Load, last_error},
+    watch::{End, Watch},
+};
 use crate::{
     Action, FallbackAction,
     functions::{
         Function,
-        fallback::{Fallback, Stage},
+        fallback::{Fallback, Proven, Stage},
     },
     memory::Footprint,
     placement::{
@@ -22,9 +32,6 @@ use crate::{
     state::State,
     time::Moment,
 };
-
-/// How long a new version must work, from the moment that it is first ready.
-const PROBATION: Duration = Duration::from_secs(30);
 
 /// How long a new version may keep failing before that costs anything: its own room, or a restart of the fallback with
 /// fewer rights. A start can fail once because a secret is still on its way, and calls give up on a failing function after
@@ -43,12 +50,13 @@ pub(crate) struct Probation(BTreeMap<FunctionName, Record>);
 
 #[derive(Clone, Debug, Default)]
 struct Record {
-    version: u64,
-    serving_since: Option<Moment>,
+    number: u64,
     retried_at: Option<Moment>,
     failing_since: Option<Moment>,
-    /// The new replicas that have been ready, with the number of restarts that they had then.
-    ready: BTreeMap<ReplicaId, u32>,
+    /// The replicas that have been given a code update, with the number of restarts that they had then.
+    loading: BTreeMap<ReplicaId, u32>,
+    /// The version that serves on probation: the fallback if it is unproven, and otherwise the update.
+    watch: Watch,
 }
 
 /// The inputs of one pass.
@@ -59,8 +67,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) plan: &'a Plan,
     /// When calls began to wait for each function.
     pub(crate) waiting: &'a BTreeMap<FunctionName, Moment>,
-    /// Returns the latest reason that a replica's node has reported.
-    pub(crate) reason: &'a dyn Fn(ReplicaId, &Replica) -> Message,
+    /// Returns a node's latest report about a replica.
+    pub(crate) report: &'a dyn Fn(NodeId, ReplicaId) -> Option<&'a ReplicaReport>,
     pub(crate) now: Moment,
 }
 
@@ -78,31 +86,17 @@ impl Probation {
             let Some(fallback) = &function.fallback else {
                 continue;
             };
-            let version = function.version;
-            let record = previous.remove(name).filter(|record| record.version == version);
-            let mut record = record.unwrap_or_else(|| Record {
-                version,
-                ..Record::default()
-            });
-            let verdict = record.judge(&Update::new(evidence, function, fallback), &|| &draft);
-            self.0.insert(name.clone(), record);
-            let (stage, reason) = verdict.unwrap_or_else(|| (Some(fallback.stage), fallback.reason.clone()));
-            let restricted = stage
-                .filter(|stage| stage.falls_back())
-                .and_then(|_| restriction(state, function, fallback));
-            if stage != Some(fallback.stage) || restricted.is_some() {
-                let name = name.clone();
-                actions.push(
-                    FallbackAction::JudgeUpdate {
-                        name,
-                        version,
-                        stage,
-                        reason,
-                        restricted,
-                    }
-                    .into(),
-                );
+            let number = function.number();
+            let mut record = previous.remove(name).unwrap_or_default();
+            if record.number != number {
+                record = Record {
+                    number,
+                    watch: record.watch,
+                    ..Record::default()
+                };
             }
+            actions.extend(record.decide(&Update::new(evidence, function, fallback), &|| &draft));
+            self.0.insert(name.clone(), record);
         }
         actions
     }
@@ -148,12 +142,30 @@ impl<'a, 'e> Update<'a, 'e> {
         }
     }
 
-    /// Returns a new replica that is in `phase`.
-    fn find(&self, phase: Phase) -> Option<(ReplicaId, &'a Replica)> {
-        self.new
-            .iter()
-            .copied()
-            .find(|(_, replica)| replica.phase == phase)
+    fn report(&self, (id, replica): (ReplicaId, &Replica)) -> Option<&'a ReplicaReport> {
+        (self.evidence.report)(replica.node, id)
+    }
+
+    fn load(&self, new: (ReplicaId, &Replica)) -> Load<'a> {
+        Load::of(self.evidence.state, self.function, new.1, self.report(new))
+    }
+
+    /// Whether a new replica serves the latest version.
+    fn is_ready(&self) -> bool {
+        let mut new = self.new.iter().copied();
+        new.any(|new| new.1.phase == Phase::Ready && self.load(new) == Load::Done)
+    }
+
+    /// Returns a new replica that fails with the latest version. A phase may still be about code that has been replaced.
+    fn failing(&self) -> Option<(ReplicaId, &'a Replica)> {
+        self.new.iter().copied().find(|&new| {
+            let is_about_latest = |report: &ReplicaReport| {
+                report.phase == Phase::Failing
+                    && (last_error(Some(report)).is_none() || self.load(new).error().is_some())
+            };
+            new.1.phase == Phase::Failing
+                && (self.function.source.is_none() || self.report(new).is_some_and(is_about_latest))
+        })
     }
 
     /// Returns a new replica if calls have spent this many quarters of their time waiting for one. The rest is left for the
@@ -170,8 +182,15 @@ impl<'a, 'e> Update<'a, 'e> {
     }
 
     /// Returns the verdict `stage`, with the reason that this replica gives.
-    fn blame(&self, stage: Stage, (id, replica): (ReplicaId, &Replica)) -> Verdict {
-        let reason = (self.evidence.reason)(id, replica);
+    fn blame(&self, stage: Stage, culprit: (ReplicaId, &Replica)) -> Verdict {
+        if let Some(error) = self.load(culprit).error() {
+            return (Some(stage), error.clone());
+        }
+        let replica = culprit.1;
+        let report = self
+            .report(culprit)
+            .filter(|report| report.phase == replica.phase);
+        let reason = report.map_or(&replica.reason, |report| &report.reason).clone();
         let reason = match replica.phase {
             Phase::Ready => message!(
                 "functions.update-crashed",
@@ -183,9 +202,11 @@ impl<'a, 'e> Update<'a, 'e> {
         (Some(stage), reason)
     }
 
-    fn has_crashing_fallback(&self) -> bool {
-        let crashes = |(_, replica): &(_, &Replica)| replica.phase == Phase::Failing && replica.restarts > 0;
-        !self.old.is_empty() && self.old.iter().all(crashes)
+    fn has_broken_fallback(&self) -> bool {
+        let is_broken = |old: (ReplicaId, &Replica)| {
+            old.1.phase == Phase::Failing && old.1.restarts > 0 || last_error(self.report(old)).is_some()
+        };
+        !self.old.is_empty() && self.old.iter().copied().all(is_broken)
     }
 }
 
@@ -194,8 +215,111 @@ fn enter(stage: Stage) -> Option<Verdict> {
 }
 
 impl Record {
-    /// Returns a verdict if the update leaves its stage.
-    fn judge<'a: 'd, 'd>(
+    /// Returns the action that records the update's progress, if it has made any.
+    fn decide<'a: 'd, 'd>(
+        &mut self,
+        update: &Update<'a, '_>,
+        draft: &dyn Fn() -> &'d Draft<'a>,
+    ) -> Option<Action> {
+        let (function, fallback) = (update.function, update.fallback);
+        let is_unproven = fallback.proven.is_some();
+        let (watched, replicas) = if is_unproven {
+            (fallback.version, &update.old)
+        } else {
+            (function.version, &update.new)
+        };
+        if self.watch.version != watched || !is_unproven && fallback.stage != Stage::Serving {
+            self.watch = Watch::new(watched);
+        }
+        self.watch.observe(replicas);
+
+        let is_code_update = function.fallback_code().is_some();
+        let verdict = if is_code_update {
+            self.judge_code(update)
+        } else {
+            self.judge_settings(update, draft)
+        };
+        let (stage, reason) = verdict.unwrap_or_else(|| (Some(fallback.stage), fallback.reason.clone()));
+        let proven = is_unproven.then(|| self.judge_unproven(update, stage)).flatten();
+        let restored = fallback
+            .proven
+            .as_deref()
+            .filter(|_| proven == Some(Proven::Restore));
+        let stage = match stage {
+            // A code update becomes the settings update that it had interrupted. The editor needs a replica of that.
+            None if restored.is_some() => Some(Stage::Serving),
+            Some(Stage::Failed) if restored.is_some() && is_code_update => Some(Stage::NotReady),
+            stage => stage,
+        };
+        let next = restored.unwrap_or(fallback);
+        let restricted = stage
+            .filter(|stage| stage.falls_back() && next.version != function.version)
+            .and_then(|_| restriction(update.evidence.state, function, next));
+        if stage == Some(fallback.stage) && restricted.is_none() && proven.is_none() {
+            return None;
+        }
+        Some(Action::from(FallbackAction::JudgeUpdate {
+            name: function.spec.name.clone(),
+            version: function.version,
+            stage,
+            reason,
+            restricted,
+            number: function.has_numbered_versions().then_some(self.number),
+            proven,
+        }))
+    }
+
+    /// Decides between an unproven fallback and the version behind it, while the update enters or stays in `stage`.
+    fn judge_unproven(&mut self, update: &Update<'_, '_>, stage: Option<Stage>) -> Option<Proven> {
+        if matches!(stage, None | Some(Stage::Serving)) {
+            return Some(Proven::Restore);
+        }
+        self.watch.restart_if_absent(&update.old);
+        Some(match self.watch.judge(&update.old, update.evidence.now)? {
+            End::Crashed(..) => Proven::Restore,
+            End::Passed => Proven::Drop,
+        })
+    }
+
+    /// Returns a verdict if a code update has passed or failed.
+    fn judge_code(&mut self, update: &Update<'_, '_>) -> Option<Verdict> {
+        if update.fallback.stage == Stage::Failed {
+            return None;
+        }
+        let replicas = || update.new.iter().copied();
+        if let Some(error) = replicas().find_map(|new| update.load(new).error()) {
+            return Some((Some(Stage::Failed), error.clone()));
+        }
+        let has_loaded = |new: (ReplicaId, &Replica)| update.load(new) == Load::Done;
+        if replicas().any(has_loaded) {
+            let all_agree = replicas().all(|new| new.1.phase == Phase::Failing || has_loaded(new));
+            return all_agree.then(Verdict::default);
+        }
+        // Code that takes its container down while it loads is never reported.
+        for (id, replica) in replicas() {
+            let report = update.report((id, replica));
+            if replica.phase == Phase::Ready
+                && report.is_some_and(|report| update.function.is_latest_in(report))
+            {
+                self.loading.entry(id).or_insert(replica.restarts);
+            }
+        }
+        let has_crashed = replicas().any(|(id, replica)| {
+            self.loading
+                .get(&id)
+                .is_some_and(|before| replica.restarts > *before)
+        });
+        has_crashed.then(|| {
+            let reason = message!(
+                "functions.update-crashed-loading",
+                "a replica stopped while it was loading the code"
+            );
+            (Some(Stage::Failed), reason)
+        })
+    }
+
+    /// Returns a verdict if a settings update leaves its stage.
+    fn judge_settings<'a: 'd, 'd>(
         &mut self,
         update: &Update<'a, '_>,
         draft: &dyn Fn() -> &'d Draft<'a>,
@@ -203,26 +327,18 @@ impl Record {
         let Evidence { state, now, plan, .. } = *update.evidence;
         let (function, stage) = (update.function, update.fallback.stage);
         let name = &function.spec.name;
-        let failing = update.find(Phase::Failing);
+        let failing = update.failing();
         self.failing_since = failing.and(self.failing_since.or(Some(now)));
-        let keeps_failing = failing.filter(|_| {
-            self.failing_since
-                .is_some_and(|since| now.since(since) >= LAST_CHANCE)
-        });
-        if stage != Stage::Serving {
-            self.ready.clear();
-            self.serving_since = None;
-        }
-        let ready = update
-            .new
-            .iter()
-            .filter(|(_, replica)| replica.phase == Phase::Ready);
-        for (id, replica) in ready {
-            self.ready.entry(*id).or_insert(replica.restarts);
-        }
+        let is_lasting = self
+            .failing_since
+            .is_some_and(|since| now.since(since) >= LAST_CHANCE);
+        let keeps_failing = failing.filter(|&new| is_lasting || update.load(new).error().is_some());
         match stage {
-            Stage::Serving => self.judge_serving(update),
-            Stage::NotReady | Stage::Failed if update.new.is_empty() && update.has_crashing_fallback() => {
+            Stage::Serving => Some(match self.watch.judge(&update.new, now)? {
+                End::Crashed(id, replica) => update.blame(Stage::Failed, (id, replica)),
+                End::Passed => Verdict::default(),
+            }),
+            Stage::NotReady | Stage::Failed if update.new.is_empty() && update.has_broken_fallback() => {
                 if self.retried_at.is_some_and(|at| now.since(at) < RETRY_INTERVAL) {
                     return None;
                 }
@@ -230,7 +346,7 @@ impl Record {
                 enter(Stage::Starting)
             }
             Stage::Failed => None,
-            _ if update.find(Phase::Ready).is_some() => enter(Stage::Serving),
+            _ if update.is_ready() => enter(Stage::Serving),
             Stage::NotReady if update.new.is_empty() => {
                 let serves = update
                     .old
@@ -271,33 +387,10 @@ impl Record {
             }
         }
     }
-
-    fn judge_serving(&mut self, update: &Update<'_, '_>) -> Option<Verdict> {
-        let now = update.evidence.now;
-        let mut were_ready = update
-            .new
-            .iter()
-            .copied()
-            .filter(|(id, _)| self.ready.contains_key(id));
-        let failed = were_ready
-            .clone()
-            .find(|(id, replica)| replica.phase == Phase::Failing || replica.restarts > self.ready[id]);
-        // A replica that never starts on one node says little about a version that works on another.
-        let only_failing = update
-            .find(Phase::Failing)
-            .filter(|_| update.find(Phase::Ready).is_none());
-        if let Some(culprit) = failed.or(only_failing) {
-            return Some(update.blame(Stage::Failed, culprit));
-        }
-        // It is too early to tell whether a replica that has stopped responding is busy or hangs.
-        let all_respond = were_ready.all(|(_, replica)| replica.phase == Phase::Ready);
-        let has_passed = now.since(*self.serving_since.get_or_insert(now)) >= PROBATION;
-        (has_passed && all_respond).then(Verdict::default)
-    }
 }
 
 /// Whether no node could take the current version, even once its older replicas and idle functions had made way.
-fn is_blocked(draft: &Draft<'_>, function: &Function) -> bool {
+pub(crate) fn is_blocked(draft: &Draft<'_>, function: &Function) -> bool {
     let (state, spec) = (draft.state, &function.spec);
     let refusals = draft.refusals(PlacementRequest::of_current(function));
     let stays = |replica: &Replica| {

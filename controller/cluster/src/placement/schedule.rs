@@ -47,6 +47,8 @@ pub struct PlacementRequest<'a> {
     pub spec: &'a FunctionSpec,
     /// The resolved image of the spec, if known.
     pub image: Option<&'a ImageFacts>,
+    /// The version whose source code it runs. `None` means the current one, if the function exists.
+    pub version: Option<u64>,
 }
 
 impl<'a> PlacementRequest<'a> {
@@ -60,6 +62,7 @@ impl<'a> PlacementRequest<'a> {
         Self {
             spec: &function.spec,
             image: function.image.as_deref(),
+            version: None,
         }
     }
 
@@ -68,6 +71,7 @@ impl<'a> PlacementRequest<'a> {
         Some(Self {
             spec: function.spec_of(version)?,
             image: function.image_of(version).map(AsRef::as_ref),
+            version: Some(version),
         })
     }
 
@@ -345,7 +349,7 @@ impl<'a> Draft<'a> {
         closed(node)
             .or_else(|| self.has_failed_card(id).then_some(Reason::CardFailed))
             .or_else(|| unfit(node, request))
-            .or_else(|| packages::lacking(self.state, node, request.spec))
+            .or_else(|| packages::lacking(self.state, node, request))
             .or_else(|| not_found(request))
             .or_else(|| (self.engine(id) == EngineHealth::Down).then_some(Reason::EngineDown))
             .or_else(|| {

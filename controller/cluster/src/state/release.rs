@@ -64,6 +64,10 @@ impl Action {
                 ..
             })
             | Self::Backup(BackupAction::TrackRestoration { .. })
+            | Self::Fallback(
+                FallbackAction::JudgeUpdate { number: Some(_), .. }
+                | FallbackAction::JudgeUpdate { proven: Some(_), .. },
+            )
             | Self::Version(_)
             | Self::Lesson(
                 LessonAction::UseDevice { .. }
@@ -135,7 +139,7 @@ fn is_new_item(item: &Item) -> bool {
 fn is_new_function(function: &Function) -> bool {
     let fallback = function.fallback.iter().map(|fallback| &fallback.spec);
     let mut older = function.older.values().chain(fallback);
-    !function.history.is_unused() || is_new_spec(&function.spec) || older.any(|spec| is_new_spec(spec))
+    function.has_numbered_versions() || is_new_spec(&function.spec) || older.any(|spec| is_new_spec(spec))
 }
 
 fn is_new_spec(spec: &FunctionSpec) -> bool {

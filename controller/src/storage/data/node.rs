@@ -10,7 +10,7 @@ use api::{
 };
 use axum::body::Body;
 use cluster::{
-    EarlierFilesAction, Refusal, State, access::permissions::Denied, functions::source::granted,
+    EarlierFilesAction, Refusal, State, access::permissions::Denied, functions::source::grants::granted_data,
     tasks::check_files::to_reset,
 };
 use http::StatusCode;
@@ -28,12 +28,8 @@ pub(in crate::storage) async fn serve(storage: Storage, request: NodeRequest) ->
     let (function, sha256) = path.split_once('/').ok_or(StatusCode::NOT_FOUND)?;
     let function: FunctionName = function.parse().map_err(|_| StatusCode::NOT_FOUND)?;
     let state = storage.bramble.state();
-    let source = granted(&state, from, &function).ok_or(StatusCode::NOT_FOUND)?;
-    let is_own = source
-        .data
-        .iter()
-        .any(|(path, stored)| stored.file.sha256 == sha256 && !state.is_withheld(&function, path));
-    if !is_own {
+    let is_own = granted_data(&state, from, &function).map(|own| own.contains(sha256));
+    if !is_own.ok_or(StatusCode::NOT_FOUND)? {
         let mut originals = to_reset(&state, &function).into_values().flatten();
         let original = originals.find(|original| original.file.sha256 == sha256);
         if let Some(text) = original.ok_or(StatusCode::NOT_FOUND)?.text {

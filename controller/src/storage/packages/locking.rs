@@ -284,12 +284,19 @@ impl<'a> Completer<'a> {
             (self.sources, self.changed) = (sources, Instant::now());
         }
         self.failed.retain(|(key, _), _| packages.locks.contains_key(key));
-        state.functions().iter().find_map(|(name, function)| {
-            let source = &function.source.as_ref()?.source;
+        // A fallback must be able to start on a new node too.
+        let mut versions = state.functions().iter().flat_map(|(name, function)| {
+            let fallbacks = function.fallbacks().filter_map(|fallback| {
+                Some((&fallback.spec, function.older_sources.get(&fallback.version)?))
+            });
+            let latest = function.source.iter().map(|code| (&function.spec, code));
+            latest
+                .chain(fallbacks)
+                .map(move |(spec, code)| (name, spec, &code.source))
+        });
+        versions.find_map(|(name, spec, source)| {
             let (key, _) = packages.lock_of(source)?;
-            let missing = self
-                .storage
-                .missing_targets(&state, key, &targets(&state, &function.spec));
+            let missing = self.storage.missing_targets(&state, key, &targets(&state, spec));
             let (target, python) = missing.into_iter().find(|(target, _)| {
                 let failed = self.failed.get(&(key.clone(), target.clone()));
                 failed.is_none_or(|(at, _)| *at < self.changed || at.elapsed() >= RETRY_DELAY)

@@ -37,7 +37,24 @@ pub enum FallbackAction {
         /// The spec with which the fallback must be restarted, if its replicas have rights that were withdrawn.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         restricted: Option<Arc<FunctionSpec>>,
+        /// The [number](crate::functions::Function::number) that was judged, which must be the latest one. Only a
+        /// verdict that has it sends new orders.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        number: Option<u64>,
+        /// What happens to the proven version behind the fallback, before the other fields apply.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        proven: Option<Proven>,
     },
+}
+
+/// A change to [`super::Fallback::proven`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Proven {
+    /// It becomes the fallback again, because the unproven version has crashed or no longer serves.
+    Restore,
+    /// It is dropped, because the fallback has proved itself.
+    Drop,
 }
 
 /// Returns the function that `action` updates, if its previous version might be worth keeping.
@@ -77,7 +94,14 @@ impl FeatureAction for FallbackAction {
                 stage,
                 reason,
                 restricted,
-            } => change.judge_update(&name, version, stage, reason, restricted),
+                number,
+                proven,
+            } => {
+                change.check_judged(&name, version, number, proven)?;
+                change.settle_proven(&name, proven);
+                change.judge_update(&name, stage, reason, restricted, number.is_some());
+                Ok(())
+            }
         }
     }
 

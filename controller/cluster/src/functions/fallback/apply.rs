@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use api::{FunctionName, FunctionSpec, Message, leader::sync::Phase, message};
 
-use super::{Fallback, Stage};
+use super::{Fallback, Proven, Stage};
 use crate::{
     Action,
     functions::{Function, versions::Evidence},
     state::{
         State,
-        activity::{About, Kind},
+        activity::{About, Event, Kind},
         apply::Change,
         message_ids::stored,
         outcome::{Refusal, Stale},
@@ -64,11 +64,16 @@ impl Change<'_> {
     /// trial itself.
     pub(crate) fn begin_trial(&mut self, before: &Function, evidence: Option<Evidence>) {
         let name = &before.spec.name;
+        // A task's starter code may be broken on purpose, and its teacher's files must not outlast it.
+        let mut both = self.state.function(name).into_iter().chain([before]);
+        let has_task = both.any(|function| self.state.is_task(&function.spec));
         let Some(after) = self.state.functions.get_mut(name).map(Arc::make_mut) else {
             return;
         };
         let evidence = evidence.filter(|evidence| evidence.number == before.number());
-        if evidence.map_or(before.fallback.is_none(), |evidence| evidence.works) {
+        if has_task {
+            after.fallback = None;
+        } else if evidence.map_or(before.fallback.is_none(), |evidence| evidence.works) {
             let proven = before.fallbacks().last();
             let proven = proven.filter(|proven| proven.version != before.version);
             after.keep_older(before);
@@ -83,7 +88,7 @@ impl Change<'_> {
                 number: Some(before.number()),
                 proven: proven.cloned().map(Box::new),
             });
-        } else if after.stage() == Some(Stage::Failed) {
+        } else if after.stage() != Some(Stage::Blocked) {
             after.retry_update();
         }
         self.forget_old_versions(name);
@@ -99,21 +104,53 @@ impl Change<'_> {
         }
     }
 
+    /// Refuses a verdict unless it is about the update that is on trial.
+    pub(super) fn check_judged(
+        &self,
+        name: &FunctionName,
+        version: u64,
+        number: Option<u64>,
+        proven: Option<Proven>,
+    ) -> Result<(), Refusal> {
+        let holds = |function: &Function| {
+            function.version == version
+                && number.is_none_or(|number| number == function.number())
+                && function.fallbacks().count() > usize::from(proven.is_some())
+        };
+        if self.state.function(name).is_some_and(holds) {
+            Ok(())
+        } else {
+            Err(Refusal::Stale(Stale::Function(name.clone())))
+        }
+    }
+
+    pub(super) fn settle_proven(&mut self, name: &FunctionName, change: Option<Proven>) {
+        if let Some(change) = change
+            && let Some(function) = self.state.functions.get_mut(name)
+            && let Some(fallback) = &mut Arc::make_mut(function).fallback
+            && let Some(proven) = fallback.proven.take()
+            && change == Proven::Restore
+        {
+            let stage = fallback.stage;
+            *fallback = Fallback { stage, ..*proven };
+        }
+    }
+
     pub(super) fn judge_update(
         &mut self,
         name: &FunctionName,
-        version: u64,
         stage: Option<Stage>,
         reason: Message,
         restricted: Option<Arc<FunctionSpec>>,
-    ) -> Result<(), Refusal> {
-        let stale = || Refusal::Stale(Stale::Function(name.clone()));
-        let function = self.state.functions.get_mut(name);
-        let function = function
-            .filter(|function| function.version == version)
-            .ok_or_else(stale)?;
-        let before = function.fallback.clone().ok_or_else(stale)?;
-        let (function, reason) = (Arc::make_mut(function), stored(reason));
+        is_numbered: bool,
+    ) {
+        let Some(function) = self.state.functions.get_mut(name).map(Arc::make_mut) else {
+            return;
+        };
+        let Some(before) = function.fallback.take() else {
+            return;
+        };
+        let reason = stored(reason);
         function.fallback = stage.map(|stage| Fallback {
             stage,
             reason: reason.clone(),
@@ -129,6 +166,12 @@ impl Change<'_> {
             }
         }
         self.forget_old_versions(name);
+        if is_numbered {
+            self.send_orders_of(name);
+            if self.is_being_edited(name, stage) {
+                return;
+            }
+        }
         let (kind, text) = match stage.filter(|stage| *stage != before.stage) {
             Some(Stage::NotReady | Stage::Failed) if !before.stage.falls_back() => (
                 Kind::FunctionReverted,
@@ -147,9 +190,22 @@ impl Change<'_> {
                     name
                 ),
             ),
-            _ => return Ok(()),
+            _ => return,
         };
         self.record(kind, About::function(name.clone()), text);
-        Ok(())
+    }
+
+    /// Whether a verdict stays out of the activity list. Errors are a normal part of a lesson, and anybody else's series
+    /// of failed saves gets one entry.
+    fn is_being_edited(&self, name: &FunctionName, stage: Option<Stage>) -> bool {
+        let is_repeat = |event: &Event| {
+            event.kind == Kind::FunctionReverted
+                && event.function.as_ref() == Some(name)
+                && self.is_recent(event)
+        };
+        self.state.is_in_lesson(name.namespace())
+            || stage.is_some_and(Stage::falls_back)
+                && self.state.current_source(name).is_ok()
+                && self.state.activity().any(is_repeat)
     }
 }

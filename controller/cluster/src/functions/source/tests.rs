@@ -63,10 +63,13 @@ fn replicas(world: &World) -> Vec<ReplicaId> {
 }
 
 /// Returns the code that a node receives for `hello`.
-fn delivered_code(state: &State) -> Option<&str> {
-    let granted = |node| granted(state, pi(node), &name("hello"));
-    let source = &granted(1).or_else(|| granted(2))?.source;
-    Some(&source.files["handler.py"])
+fn delivered_code(state: &State) -> Option<String> {
+    let granted = |node| grants::granted(state, pi(node), &name("hello"), None);
+    granted(1)
+        .or_else(|| granted(2))?
+        .source
+        .files
+        .remove("handler.py")
 }
 
 #[test]
@@ -88,7 +91,7 @@ fn a_code_change_notifies_nodes_without_replacing_replicas() {
     }
     world = world.settled();
     assert_eq!((replicas(&world), function(&world).version), (before, version));
-    assert_eq!(delivered_code(&world.state), Some("three"));
+    assert_eq!(delivered_code(&world.state).as_deref(), Some("three"));
 
     let generation = world.state.generation(pi(1));
     world = world.does(deploy("", "three")).does(change("three", None));
@@ -101,34 +104,38 @@ fn old_replicas_keep_the_old_code_after_a_spec_change() {
     let mut world = running();
     let before = replicas(&world);
     world = world.does(deploy(r#","envVars":{"A":"1"}"#, "two"));
-    assert_eq!(delivered_code(&world.state), Some("one"));
+    assert_eq!(delivered_code(&world.state).as_deref(), Some("one"));
     world = world.settled();
-    assert_eq!(delivered_code(&world.state), Some("two"));
+    assert_eq!(delivered_code(&world.state).as_deref(), Some("two"));
     assert!(replicas(&world).iter().all(|replica| !before.contains(replica)));
     assert!(function(&world).older_sources.is_empty());
     // Changing the environment does not require sending the code again.
     world = world.deployed(r#"hello,"image":"bramble/python""#).settled();
-    assert_eq!(delivered_code(&world.state), Some("two"));
+    assert_eq!(delivered_code(&world.state).as_deref(), Some("two"));
 }
 
 #[test]
 fn switching_to_an_image_and_back_keeps_the_source_history() {
     let mut world = running();
     world = world.deployed("hello");
-    assert_eq!(delivered_code(&world.state), Some("one"), "until the image runs");
+    assert_eq!(
+        delivered_code(&world.state).as_deref(),
+        Some("one"),
+        "until the image runs"
+    );
     world = world.settled();
     assert_eq!(
-        (delivered_code(&world.state), &function(&world).source),
+        (delivered_code(&world.state).as_deref(), &function(&world).source),
         (None, &None)
     );
     assert_eq!(views::source(&world.state, &name("hello")), None);
     let refused = world.apply(change("two", None));
     assert_eq!(refused, Outcome::Refused(Refusal::NoSource(name("hello"))));
     world = world.does(deploy("", "two")).settled();
-    assert_eq!(delivered_code(&world.state), Some("two"));
+    assert_eq!(delivered_code(&world.state).as_deref(), Some("two"));
     assert_eq!(function(&world).sources().count(), 2);
     world = world.does(FunctionAction::RemoveFunction { name: name("hello") });
-    assert_eq!(delivered_code(&world.state), None);
+    assert_eq!(delivered_code(&world.state).as_deref(), None);
 }
 
 #[test]
@@ -166,7 +173,7 @@ fn source_history_is_limited_by_count_and_size() {
         world = world.does(change(&number.to_string(), None));
     }
     assert_eq!(function(&world).sources().count(), MAX_VERSIONS);
-    assert_eq!(delivered_code(&world.state), Some("29"));
+    assert_eq!(delivered_code(&world.state).as_deref(), Some("29"));
     let long = "x".repeat(200_000);
     for number in 0..9 {
         world = world.does(change(&format!("{number}{long}"), None));

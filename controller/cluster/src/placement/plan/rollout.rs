@@ -97,10 +97,11 @@ impl<'a, 'd> Rollout<'a, 'd> {
             };
             let misplaced = || {
                 let request = PlacementRequest::of_version(function, replica.version);
-                let unfit = request.is_none_or(|request| schedule::unfit(node, request).is_some())
-                    || rollout.draft.has_failed_card(replica.node)
-                    || (replica.version == function.version
-                        && packages::lacking(state, node, &function.spec).is_some());
+                let unfit = rollout.draft.has_failed_card(replica.node)
+                    || request.is_none_or(|request| {
+                        schedule::unfit(node, request).is_some()
+                            || packages::lacking(state, node, request).is_some()
+                    });
                 let is_on_open_network = || state.egress_of(function, replica.version).is_none();
                 let forbidden = request.is_some_and(|request| match Mobility::of(request.spec) {
                     Mobility::Free => false,
@@ -328,7 +329,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let request = PlacementRequest::of(self.function);
         if schedule::closed(node)
             .or_else(|| schedule::unfit(node, request))
-            .or_else(|| packages::lacking(state, node, spec))
+            .or_else(|| packages::lacking(state, node, request))
             .or_else(|| schedule::not_found(request))
             .is_some()
             // In these cases, the node would refuse the new replica after the old one had stopped.

@@ -19,6 +19,7 @@ fn schedule(world: &World, text: &str) -> Result<NodeId, BTreeMap<NodeId, String
     let request = PlacementRequest {
         spec: &spec,
         image: function.and_then(|function| function.image.as_deref()),
+        version: None,
     };
     Draft::new(&world.state)
         .schedule(request, &counts)
