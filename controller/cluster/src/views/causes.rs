@@ -3,7 +3,7 @@
 
 use api::{FunctionName, Message, message, v1};
 
-use super::sentences;
+use super::{sentences, trial};
 use crate::{leader::memory::LeaderMemory, queue::events::without_cause, state::State};
 
 /// The ids of the sentences of a status that any caller may see. They describe the bramble, and not the function.
@@ -20,13 +20,10 @@ const FOR_CALLERS: [&str; 9] = [
 ];
 
 /// The ids of the sentences of a status that give a cause.
-const WITH_CAUSE: [&str; 7] = [
+const WITH_CAUSE: [&str; 4] = [
     "status.calls-failing",
     "status.failing-because",
     "status.replica-starting-because",
-    "status.update-failed",
-    "status.update-failed-but-serving",
-    "status.update-not-ready-because",
     "status.waiting-for-image",
 ];
 
@@ -60,7 +57,7 @@ pub fn event(event: v1::Event) -> v1::Event {
 }
 
 fn sentence(sentence: Message) -> Message {
-    if has_id(&sentence, &WITH_CAUSE) {
+    if has_id(&sentence, &WITH_CAUSE) || trial::OPENINGS.iter().any(|id| sentence.includes(id)) {
         withheld()
     } else {
         sentence
@@ -89,6 +86,10 @@ pub fn function(mut function: v1::Function) -> v1::Function {
         ) {
             placement.reason = Message::default();
         }
+    }
+    if let Some(trial) = &mut function.trial {
+        trial.cause = None;
+        trial.note = trial.note.as_ref().map(|_| withheld().into());
     }
     v1::Function {
         error: None,

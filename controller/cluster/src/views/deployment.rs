@@ -7,7 +7,7 @@ use api::{
     protection::{Identity, Policy},
 };
 
-use super::{health_check, sentences, unplaceable};
+use super::{blocked_note, health_check, sentences, unplaceable};
 use crate::{
     leader::memory::LeaderMemory,
     placement::sleep::can_make_room,
@@ -55,6 +55,7 @@ pub fn deployment_notes(
         _ => false,
     });
     notes.extend(status);
+    notes.extend(blocked_note(state, memory, name));
     notes.extend(function.earlier_files.warning(name));
     notes.extend(function.spec.ignored_settings().into_iter().take(MAX_IGNORED));
     notes.extend(health_check::advice(state, memory, function));

@@ -5,7 +5,6 @@ mod about;
 pub mod causes;
 mod deployment;
 mod engine;
-mod fallback;
 mod health_check;
 mod map_use;
 mod memory_use;
@@ -15,6 +14,7 @@ pub mod restricted;
 mod scene;
 mod source;
 mod summary;
+mod trial;
 mod why;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -34,7 +34,7 @@ use crate::{
         visibility::is_private_function,
     },
     functions::{Function, fallback::Stage},
-    leader::{memory::LeaderMemory, usage},
+    leader::{memory::LeaderMemory, trials::LASTING_FAILURE, usage},
     nodes::{Node, NodePhase},
     placement::{
         Replica, capacity,
@@ -51,6 +51,7 @@ pub use memory_use::memory_holders;
 pub use scene::{Audience, Scene};
 pub use source::{earlier_files, source, source_changes, source_version};
 pub use summary::{function_summaries, function_summaries_where};
+pub use trial::blocked_note;
 
 /// The maximum number of events in the response about a function.
 const EVENTS_SHOWN: usize = 50;
@@ -121,7 +122,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             ..status(state, memory, name, function)
         },
         version: function.version,
-        trial: None,
+        trial: Some(trial::of(state, memory, function)),
         fallback: function.active_fallback().map(|fallback| v1::Fallback {
             version: fallback.version,
             image: fallback.spec.image.clone(),
@@ -238,10 +239,6 @@ fn refusals(
         .collect()
 }
 
-/// How long a replica must have been failing before calls stop waiting for it. Many replicas recover quickly from a
-/// single crash.
-const LASTING_FAILURE: Duration = Duration::from_secs(15);
-
 /// The time allowed for a function update to stop old replicas to make room for new ones.
 const UPDATE_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
@@ -344,11 +341,13 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         ));
     }
     sentences.extend(engine::status(state, memory, name));
-    sentences.extend(fallback::status(state, function));
-    sentences.extend(fallback::restriction(function));
+    sentences.extend(trial::note(state, memory, function));
+    // The note explains the update's replicas, and why the fallback has some.
+    let target = function.target_version();
+    let is_explained = |replica: &Replica| replica.version == function.version && replica.version != target;
     for (_, replica) in state
         .replicas_of(name)
-        .filter(|(_, replica)| replica.phase == Phase::Failing)
+        .filter(|(_, replica)| replica.phase == Phase::Failing && !is_explained(replica))
     {
         let (node, reason) = (state.node_name(replica.node), replica.reason.clone());
         sentences.push(if reason.is_empty() {
@@ -364,7 +363,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
     }
     let old = state
         .replicas_of(name)
-        .filter(|(_, r)| r.version != function.version && !r.is_draining())
+        .filter(|(_, r)| r.version != function.version && r.version != target && !r.is_draining())
         .count();
     if old > 0 {
         sentences.push(message!(
@@ -385,8 +384,27 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
             least
         ));
     }
-    if function.lacks_image() && !state.nodes().is_empty() {
-        sentences.push(
+    if function.stage() != Some(Stage::Blocked) {
+        sentences.extend(obstacle(state, memory, function));
+    }
+    // Warnings about ignored settings come last, because a summary shows only the first problem.
+    sentences.extend(function.spec.ignored_settings().into_iter().take(MAX_WARNINGS));
+    sentences
+}
+
+/// Returns a sentence if a replica of [`explained_version`] cannot be placed.
+fn obstacle(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
+    let (name, wanted) = (&function.spec.name, state.wanted(function));
+    if state.nodes().is_empty() {
+        return (wanted > 0).then(|| {
+            message!(
+                "status.no-nodes",
+                "No replica can be placed, because the bramble has no Pis."
+            )
+        });
+    }
+    if function.lacks_image() {
+        return Some(
             match function.image.as_deref().and_then(|image| image.problem.clone()) {
                 Some(problem) => message!(
                     "status.waiting-for-image",
@@ -396,28 +414,19 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
                 None => message!("status.looking-up-image", "Its image is being looked up."),
             },
         );
-    } else if let refusals = unplaceable(state, memory, name, function)
-        && !refusals.is_empty()
-    {
-        let missing = wanted - placed(state, name, function);
-        sentences.push(message!(
+    }
+    let refusals = unplaceable(state, memory, name, function);
+    (!refusals.is_empty()).then(|| {
+        message!(
             "status.unplaceable",
             [
                 "1 replica cannot be placed. {explanation}",
                 "{count} replicas cannot be placed. {explanation}"
             ],
-            count = missing,
+            count = wanted - placed(state, name, function),
             explanation = no_room(state, &refusals)
-        ));
-    } else if wanted > 0 && state.nodes().is_empty() {
-        sentences.push(message!(
-            "status.no-nodes",
-            "No replica can be placed, because the bramble has no Pis."
-        ));
-    }
-    // Warnings about ignored settings come last, because a summary shows only the first problem.
-    sentences.extend(function.spec.ignored_settings().into_iter().take(MAX_WARNINGS));
-    sentences
+        )
+    })
 }
 
 /// Explains why no node has room for a replica. If all nodes lack memory, this is one sentence. Otherwise it gives each

@@ -10,7 +10,7 @@ use api::{
     v1,
 };
 
-use super::{count, engine, last_error, map_use::uses_map, refusals, residence, sentences, status};
+use super::{count, engine, last_error, map_use::uses_map, refusals, residence, sentences, status, trial};
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
@@ -48,6 +48,9 @@ pub fn function_summaries_where<'a>(
         let failing = memory.failures.failing(name, function);
         let (phase, sentence) = match failing.filter(|_| !has_other_cause) {
             Some(failing) => (v1::FunctionPhase::Failing, failing),
+            None if trial::is_unloadable(state, memory, function) => {
+                (v1::FunctionPhase::Failing, sentence(state, memory, name))
+            }
             None => (phase, sentence(state, memory, name)),
         };
         v1::FunctionSummary {

@@ -2,7 +2,7 @@
 
 use api::{FunctionName, Message, ReplicaId, leader::sync::Phase, memory::Residence, message};
 
-use super::{engine, health_check, reason, residence, sentences};
+use super::{engine, health_check, reason, residence, sentences, trial};
 use crate::{
     functions::{Function, secrets::SecretName},
     leader::memory::LeaderMemory,
@@ -18,7 +18,9 @@ pub(super) fn diagnosis(
     name: &FunctionName,
     function: &Function,
 ) -> Vec<Message> {
-    let mut why = Vec::from_iter(memory.failures.failing(name, function));
+    // If the code cannot be loaded, the sentences already give the reason why calls fail.
+    let failing = memory.failures.failing(name, function);
+    let mut why = Vec::from_iter(failing.filter(|_| !trial::is_unloadable(state, memory, function)));
     why.extend(sentences(state, memory, name));
     why.extend(function.earlier_files.warning(name));
     why.extend(scaling(state, name, function));

@@ -158,7 +158,8 @@ async fn save(
                 .rev()
                 .find(|saved| saved.first_version() <= revision.0);
             let version = saved.map_or(revision.0, |saved| saved.version.min(revision.0));
-            Ok(Json(v1::SourceSaved { version, note: None }).into_response())
+            let note = views::blocked_note(&state, &bramble.memory(), &full).map(Into::into);
+            Ok(Json(v1::SourceSaved { version, note }).into_response())
         }
         Err(refusal) => {
             let Refusal::SourceChanged { version, by, .. } = &refusal else {

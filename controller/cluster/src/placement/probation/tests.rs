@@ -1,5 +1,8 @@
 //! Runs updates against simulated nodes, whose replicas behave as their variable `acts` says.
 
+mod lab;
+mod versions;
+
 use std::collections::BTreeSet;
 
 use api::FunctionSpec;
@@ -98,7 +101,7 @@ impl Scenario {
                 draft: &|| Draft::new(state),
                 plan: &plan,
                 waiting: &self.waiting,
-                reason: &|_, replica| replica.reason.clone(),
+                report: &|_, _| None,
                 now: moment(self.second * 1000),
             });
             // A leader proposes these side by side, so either may come first.
@@ -183,7 +186,7 @@ fn old_version_returns_if_it_had_to_make_room() {
         scenario.run(seconds).shows(&["first"], Some(Stage::Failed));
         let status = scenario.status();
         assert!(
-            status.contains("previous version") && status.contains("last output: oops"),
+            status.contains("The previous version") && status.contains("last output: oops"),
             "{status}"
         );
         scenario.deploy("second", LARGE).run(40).shows(&["second"], None);
