@@ -229,6 +229,14 @@ fn sync_requests_match_their_golden_files() {
         totals: Totals::default(),
     };
     matches_golden("sync-request", &request);
+    let mut with_trial = request.clone();
+    for report in with_trial.replicas.iter_mut().flat_map(BTreeMap::values_mut) {
+        report.tried = Some(api::functions::source::TriedCode {
+            version: 9,
+            error: Some(api::Message::from("handler.py, line 3: SyntaxError").into()),
+        });
+    }
+    matches_golden("sync-request-trial", &with_trial);
     let mut with_memory = request.clone();
     with_memory.memory = Some(MemoryReport {
         account: MemoryAccount {
@@ -428,6 +436,22 @@ fn sync_responses_match_their_golden_files() {
     for replica in with_devices.desired.iter_mut().flat_map(BTreeMap::values_mut) {
         replica.devices = [Device::Gpio].into_iter().collect();
     }
+    let mut with_trial = orders.clone();
+    for replica in with_trial.desired.iter_mut().flat_map(BTreeMap::values_mut) {
+        replica.source = Some(9);
+        replica.fallback = Some(api::functions::source::CodeFallback {
+            version: 7,
+            is_rejected: true,
+        });
+    }
+    let routes = with_trial.routes.iter_mut();
+    for route in routes.flat_map(|routes| routes.functions.values_mut()) {
+        route.latest = Some(api::leader::sync::LatestRoute {
+            since: 9,
+            replicas: BTreeMap::from([(ReplicaId(4), node)]),
+        });
+    }
+    matches_golden("sync-answer-orders-trial", &SyncResponse::Orders(with_trial));
     let mut with_source = orders.clone();
     for replica in with_source.desired.iter_mut().flat_map(BTreeMap::values_mut) {
         replica.source = Some(7);

@@ -62,6 +62,18 @@ fn messages_about_functions_match_their_golden_files() {
         is_rejected: false,
     };
     matches_golden("source-answer", &response);
+    let request = SourceRequest {
+        function: name(),
+        version: Some(5),
+    };
+    matches_golden("source-request-version", &request);
+    let with_fallback = SourceResponse {
+        version: 9,
+        fallback: Some(Box::new(response.clone())),
+        is_rejected: true,
+        ..response.clone()
+    };
+    matches_golden("source-answer-fallback", &with_fallback);
     response.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());
     matches_golden("source-answer-packages", &response);
     response

@@ -14,7 +14,7 @@ use crate::{
     nodes::NodePhase,
     problems::{Onset, Problem, Survey},
     state::State,
-    views::{sentences, summary},
+    views::{summary, trial},
 };
 
 /// The time that the leader may take to reach a time server.
@@ -41,21 +41,28 @@ pub(super) fn function_problem(id: &str, name: &FunctionName, texts: [Message; 3
 }
 
 fn check_updates(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {
-    let functions = state.functions().iter();
-    for (name, _) in
-        functions.filter(|(name, function)| function.active_fallback().is_some() && is_listed(state, name))
-    {
-        let texts = [
-            message!(
+    for (name, function) in state.functions() {
+        let Some(note) = trial::note(state, memory, function).filter(|_| is_listed(state, name)) else {
+            continue;
+        };
+        let title = match function.fallback {
+            Some(_) => message!(
                 "problems.function-update",
                 "The update of {name} does not work",
                 name
             ),
-            // The first sentence only counts the replicas.
-            Message::join(" ", sentences(state, memory, name).into_iter().skip(1)),
+            None => message!(
+                "problems.function-unloadable",
+                "The code of {name} cannot be loaded",
+                name
+            ),
+        };
+        let texts = [
+            title,
+            note,
             message!(
                 "problems.function-update-fix",
-                "Find the cause with `bramble logs {name}`, then deploy a corrected version or the previous one.",
+                "Find the details with `bramble logs {name}`, then deploy a corrected version or the previous one (`bramble rollback {name}`).",
                 name
             ),
         ];
