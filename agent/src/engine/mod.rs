@@ -183,6 +183,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns the function that sent a request with this identity. Does not block.
     fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
 
+    /// Returns the replica that has this [`CallerIdentity::Token`]. Does not block.
+    fn replica_with_token(&self, _token: &str) -> Option<ReplicaId> {
+        None
+    }
+
     /// Whether `address` is on one of this node's closed networks, which restrict outgoing traffic. Only the Docker
     /// engine has such networks.
     fn is_on_closed_network(&self, _address: IpAddr) -> bool {

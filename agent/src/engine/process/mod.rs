@@ -573,6 +573,14 @@ impl Engine for ProcessEngine {
         Some(found.next()?.seen.function.clone())
     }
 
+    fn replica_with_token(&self, token: &str) -> Option<ReplicaId> {
+        let replicas = self.replicas.lock();
+        replicas
+            .iter()
+            .find(|(_, replica)| replica.token == token)
+            .map(|(id, _)| *id)
+    }
+
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {
         let leaders = runs
             .iter()
