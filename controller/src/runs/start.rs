@@ -1,14 +1,14 @@
-//! Starts a run, once its function has a replica.
+//! Starts a run, once its function's latest version has a replica.
 
 use std::time::Duration;
 
 use api::{
-    FunctionName, NodeId, ReplicaId, message,
+    FunctionName, Message, NodeId, ReplicaId, message,
     runs::{CheckRun, NewRun, Operation, RunKey, StartedRun},
 };
 use cluster::{
     runs::{check_access, choose},
-    views::problem,
+    views::{latest_problem, status_text},
 };
 use gateway::Delay;
 use http::StatusCode;
@@ -45,7 +45,8 @@ impl Runs {
             let (mut demand, mut pause) = (None, PAUSES.0);
             loop {
                 let run = self.check(user, function, &run)?;
-                if let Some(place) = self.choose_replica(function)? {
+                let (place, problem) = self.choose_replica(function);
+                if let Some(place) = place {
                     match self
                         .start_at(place, user, function, run, check)
                         .await
@@ -60,6 +61,9 @@ impl Runs {
                         }
                     }
                 }
+                if let Some(problem) = problem {
+                    return Err(ApiError::unavailable(problem));
+                }
                 demand = demand.or_else(|| self.gateway.demand(function));
                 sleep(pause).await;
                 pause = (pause * 5 / 4).min(PAUSES.1);
@@ -70,9 +74,11 @@ impl Runs {
             if let Some(delay) = delay {
                 return Err(ApiError::unavailable(delay.message()));
             }
+            let status = status_text(&self.bramble.state(), &self.bramble.memory(), function);
             Err(ApiError::unavailable(message!(
-                "runs.no-replica",
-                "the function did not become ready within a minute; check its status, and try again"
+                "runs.not-started",
+                "the latest version did not start within a minute; try again. {status}",
+                status
             )))
         })
     }
@@ -115,21 +121,11 @@ impl Runs {
         })
     }
 
-    /// Returns the replica to run on, or `None` if the caller should wait for one to start.
-    fn choose_replica(&self, function: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, ApiError> {
-        let state = self.bramble.state();
-        let place = choose(&state, function);
-        if place.is_none()
-            && let Some(problem) = problem(
-                &state,
-                &self.bramble.memory(),
-                function,
-                self.bramble.clock.wall(),
-            )
-        {
-            return Err(ApiError::unavailable(problem));
-        }
-        Ok(place)
+    /// Returns the replica to run on, if there is one, and the reason not to wait if the run cannot start there.
+    fn choose_replica(&self, function: &FunctionName) -> (Option<(ReplicaId, NodeId)>, Option<Message>) {
+        let (state, wall) = (self.bramble.state(), self.bramble.clock.wall());
+        let problem = latest_problem(&state, &self.bramble.memory(), function, wall);
+        (choose(&state, function), problem)
     }
 
     async fn start_at(

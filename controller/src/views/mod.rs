@@ -85,13 +85,17 @@ async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
     }
     let wall = bramble.clock.wall();
     let (state, memory) = (bramble.state(), bramble.memory());
-    let status_of = request.rest.strip_suffix(gateway::STATUS_SUFFIX);
-    let Ok(name) = status_of.unwrap_or(&request.rest).parse() else {
+    let (name, suffix) = request
+        .rest
+        .split_at(request.rest.find('/').unwrap_or(request.rest.len()));
+    let Ok(name) = name.parse() else {
         return StatusCode::NO_CONTENT.into_response();
     };
-    let status = match status_of {
-        Some(_) => Some(cluster::views::status_text(&state, &memory, &name)),
-        None => cluster::views::problem(&state, &memory, &name, wall),
+    let status = match suffix {
+        "" => cluster::views::problem(&state, &memory, &name, wall),
+        gateway::LATEST_SUFFIX => cluster::views::latest_problem(&state, &memory, &name, wall),
+        gateway::STATUS_SUFFIX => Some(cluster::views::status_text(&state, &memory, &name)),
+        _ => None,
     };
     let Some(status) = status else {
         return StatusCode::NO_CONTENT.into_response();

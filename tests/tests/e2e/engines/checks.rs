@@ -89,6 +89,34 @@ fn checks_start_from_the_teachers_files(teacher: &Client, ada: &Client) {
     );
 }
 
+/// Ada's program has passed both checks. It keeps serving while she changes it, and must not earn her any more passes.
+fn checks_never_run_the_previous_version(demo: &Demo, ada: &Client) {
+    let teacher = demo.client();
+    let wait_for_fallback = || {
+        demo.wait("the previous version to serve", || {
+            teacher.get(COPY).json()["fallback"].is_object().then_some(())
+        });
+    };
+    let set = |patch: Value| change(&teacher, "PATCH", COPY, &patch);
+    let working = ada.get(&format!("{COPY}/source")).json()["files"]["handler.py"].take();
+    let assert_syntax_error = |code: &str| {
+        save(ada, COPY, "handler.py", code);
+        wait_for_fallback();
+        let results = check(ada, COPY, &json!({}));
+        assert!(
+            results["passed"] == 0 && results["checks"][0]["line"] == 2,
+            "{results}"
+        );
+    };
+    assert_syntax_error("pass\ndef double(n)\n");
+    // With other settings, the code fails in a replica of its own.
+    set(json!({"envVars": {"level": "2"}}));
+    assert_syntax_error("pass\nif True\n");
+
+    save(ada, COPY, "handler.py", working.as_str().unwrap());
+    assert_eq!(check(ada, COPY, &json!({}))["passed"], 2);
+}
+
 #[test]
 fn task_checks_record_a_pupils_progress() {
     let data = tempfile::tempdir().unwrap();
@@ -115,6 +143,7 @@ fn task_checks_record_a_pupils_progress() {
     }
 
     checks_start_from_the_teachers_files(&teacher, &ada);
+    checks_never_run_the_previous_version(&demo, &ada);
 
     for (ending, passed, expected_error) in [
         ("import os; os._exit(0)", 1, "ended before the check"),
