@@ -66,6 +66,7 @@ struct Parts {
     entrance: Entrance,
     hops: Arc<Hops>,
     workers: Workers,
+    sender: Arc<Sender>,
     replicas: Arc<ReplicaWaits>,
     loads: Arc<LoadWaits>,
     table: Arc<SharedTable>,
@@ -134,12 +135,13 @@ impl Gateway {
             table.clone(),
             Stamps::new(&config.version),
             job_times.clone(),
-            sender,
+            sender.clone(),
         );
         Self(Arc::new(Parts {
             entrance,
             hops,
             workers,
+            sender,
             replicas,
             loads,
             table,
@@ -315,6 +317,12 @@ impl Gateway {
     ) -> Option<(TokioIo<Upgraded>, RunCall)> {
         let Parts { table, loads, .. } = &*self.0;
         runs::open(table, loads, function, replica, version, wake_timeout).await
+    }
+
+    /// Loads or thaws a `replica` of the latest version of `function`, without running its code or counting a call. The
+    /// function must have source code.
+    pub async fn load(&self, function: &FunctionName, replica: ReplicaId) {
+        runs::load(&self.0.table, &self.0.sender, function, replica).await;
     }
 
     /// Returns a guard if `client` is a busy local replica. Replicas that are plain processes share an address, so they

@@ -1,4 +1,6 @@
 //! Connects a console run to a local replica. The run counts as a call, which keeps its function awake.
+//!
+//! A trial only needs its replica loaded, and does not count.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -10,16 +12,21 @@ use tokio::time::timeout;
 
 use crate::{
     attempts::Attempts,
-    body::Body,
+    body::{Body, read_start, request_body::Source},
     connections::local::LocalError,
     count::{activity::LocalCall, counters::Call, last_error::describe_failure},
     headers::TASK,
+    request::Outgoing,
+    send::Sender,
     table::shared::SharedTable,
     wake::loading::LoadWaits,
 };
 
 /// The HTTP upgrade protocol that a watchdog switches to for a console run.
 const PROTOCOL: &str = "bramble-run";
+
+/// The path at which a watchdog responds without running any code.
+const HEALTH_PATH: &str = "/_/health";
 
 /// A console run in progress.
 #[derive(Debug)]
@@ -80,7 +87,7 @@ pub(crate) async fn open(
     tokio::spawn(connection.with_upgrades());
     // Clients cannot forge this request, because they cannot send the task header. The health path is used so that
     // a watchdog without consoles responds without running any code.
-    let request = Request::get("/_/health")
+    let request = Request::get(HEALTH_PATH)
         .header(header::HOST, &local.host)
         .header(header::CONNECTION, "upgrade")
         .header(header::UPGRADE, PROTOCOL)
@@ -94,4 +101,24 @@ pub(crate) async fn open(
     let mut call = Call::start(counts);
     call.assign_to(&target.load);
     Some((TokioIo::new(upgraded), RunCall { call, local_call }))
+}
+
+/// Has `replica` loaded or thawed, on whichever node, by asking its watchdog for its health.
+pub(crate) async fn load(
+    table: &SharedTable,
+    sender: &Sender,
+    function: &FunctionName,
+    replica: ReplicaId,
+) -> Option<()> {
+    let entry = table
+        .load()
+        .find_for(&function.to_string(), Some(u64::MAX))?
+        .clone();
+    let target = entry.targets.iter().find(|target| target.replica == replica)?;
+    let (parts, ()) = Request::get(HEALTH_PATH).body(()).ok()?.into_parts();
+    let mut outgoing = Outgoing::new(&parts, Source::Empty);
+    let response = sender.send(target, &entry, 0, &mut outgoing).await.ok()?;
+    // An unread response would count as an abandoned call.
+    read_start(response.body).await;
+    Some(())
 }

@@ -5,12 +5,13 @@ mod checks;
 mod http;
 mod observe;
 mod start;
+mod trials;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use ::http::{Request, Response, StatusCode};
 use api::{
-    NodeId, Reason, ToMessage as _,
+    FunctionName, NodeId, Reason, ToMessage as _,
     encoding::versioned::{decode, encode},
     message,
     runs::{self, NODE_PATH, Operation, REPORT_PATH, Report, RunKey, Verdict},
@@ -42,6 +43,8 @@ pub(crate) struct Runs {
     gateway: Gateway,
     active: Arc<Mutex<ActiveRuns>>,
     memos: Arc<checks::Memos>,
+    /// The functions that are being kept awake for a trial.
+    trials: Arc<Mutex<BTreeSet<FunctionName>>>,
 }
 
 impl Runs {
@@ -53,11 +56,12 @@ impl Runs {
             gateway: gateway.clone(),
             active: Arc::default(),
             memos: Arc::default(),
+            trials: Arc::default(),
         }
     }
 
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [http::routes(), checks::routes()])
+        bind(self, [http::routes(), checks::routes(), trials::routes()])
     }
 
     pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {

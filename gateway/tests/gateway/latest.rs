@@ -7,7 +7,7 @@ use bytes::Bytes;
 use gateway::{Caller, HOP_PREFIX, JobCalls, NoResponse};
 use http::{HeaderMap, Request, StatusCode};
 
-use crate::common::{Bramble, Replica, fetch, hop_to, unused_address};
+use crate::common::{Bramble, Replica, fetch, hop_to, name, unused_address};
 
 /// The first version of the new code. The routes of these tests are newer.
 const NEW: u64 = 2;
@@ -121,5 +121,20 @@ async fn replica_that_has_left_the_route_takes_only_the_items_of_its_own_job() {
         let gateway = &bramble.nodes[0].gateway;
         let item = gateway.invoke_worker(&job, ReplicaId(1), "text/plain", Bytes::new());
         assert_eq!(item.await.err(), refusal);
+    }
+}
+
+#[tokio::test]
+async fn loading_a_replica_for_a_trial_is_not_a_call() {
+    for node in [0, 1] {
+        let (mut bramble, replica) = with_old_version(node).await;
+        bramble.stop(1, node);
+        let (gateway, function) = (bramble.nodes[0].gateway.clone(), name("env"));
+        let agent = async {
+            bramble.nodes[node].gateway.needs_start().await;
+            bramble.place("env", 1, node, replica.address);
+        };
+        tokio::join!(gateway.load(&function, ReplicaId(1)), agent);
+        assert_eq!((replica.calls(), bramble.counters(0, "env")), (1, None));
     }
 }

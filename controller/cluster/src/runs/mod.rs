@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod tests;
+mod trials;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,6 +10,8 @@ use api::{
     FunctionName, Message, NodeId, ReplicaId, ToMessage as _, message,
     runs::{Report, RunKey},
 };
+
+pub use trials::AtZero;
 
 use crate::{
     access::permissions::{Permission, allows},
@@ -50,6 +53,11 @@ impl ActiveRuns {
         }
         self.0.insert(key.clone(), now);
         Ok(())
+    }
+
+    /// Whether `function` has a console run.
+    pub fn includes(&self, function: &FunctionName) -> bool {
+        self.0.keys().any(|key| key.function == *function)
     }
 
     /// Stops counting a console run towards its user's limit.

@@ -1,7 +1,9 @@
 use super::*;
 use crate::{
+    LeaderMemory,
     access::permissions::Role,
-    testing::{World, bramble, moment, name},
+    leader::sync::receive,
+    testing::{self, World, bramble, moment, name},
 };
 
 fn class() -> World {
@@ -68,4 +70,26 @@ fn a_run_stops_when_its_function_is_switched_off_or_its_node_is_drained() {
     );
     assert!(reason(class().drained(1)).unwrap().contains("drained"));
     assert_eq!(reason(class().scaled("game.ada", 2).settled()), None);
+}
+
+#[test]
+fn function_that_was_woken_for_a_trial_returns_to_zero_unless_it_is_wanted() {
+    let env = name("env");
+    for (calls, replicas, expected) in [(0, 1, 0), (1, 1, 1), (0, 2, 2)] {
+        let world = bramble().pi(1).deployed("env").scaled("env", 0);
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        let at_zero = AtZero::of(&world.state, &memory, &env).unwrap();
+        let mut world = world.scaled("env", replicas).settled();
+        let mut request = testing::report(&world.state, 1);
+        request.counters.push(testing::counters("env", calls, 0));
+        receive(&world.state, &mut memory, testing::pi(1), &request, moment(1)).unwrap();
+        if let Some(action) = at_zero.restore(&world.state, &memory) {
+            world = world.does(action);
+        }
+        assert_eq!(world.state.function(&env).unwrap().wanted, expected);
+    }
+
+    let sleeping = class().scaled("game.ada", 0).build();
+    let memory = LeaderMemory::new(&sleeping, moment(0));
+    assert!(AtZero::of(&sleeping, &memory, &name("game.ada")).is_none());
 }

@@ -135,6 +135,60 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
         "{}",
         result.err
     );
+
+    a_trial_loads_code_without_a_call_and_returns_to_zero(&demo);
+    runs_say_why_the_latest_version_cannot_start(&demo);
+}
+
+fn a_trial_loads_code_without_a_call_and_returns_to_zero(demo: &Demo) {
+    let (client, path) = (demo.client(), "/api/v1/functions/openfaas-fn/idle");
+    let handler = |body: &str| json!({"files": {"handler.py": format!("def handle(req):\n    {body}\n")}});
+    demo.deploy(python(
+        "idle",
+        "openfaas-fn",
+        "def handle(req):\n    return 'first'\n",
+    ));
+    for (body, expected) in [("return 'second'", "passed"), ("return )", "failed")] {
+        demo.scale("idle", 0);
+        demo.wait_for_ready("idle", 0);
+        change(&client, "PUT", &format!("{path}/source"), &handler(body));
+        demo.wait("the trial's result", || {
+            assert_eq!(client.post(&format!("{path}/trial"), "").status, 204);
+            (demo.function("idle")["trial"]["result"] == expected).then_some(())
+        });
+        let calls = demo.wait_for_ready("idle", 0)["invocationCount"].as_f64();
+        assert!(calls.unwrap_or_default() < 1.0);
+    }
+    assert_eq!(client.get("/function/idle").text(), "second");
+    let items = client.post("/map/idle", "[1]");
+    assert!(items.text().contains("second"), "{}", items.text());
+    assert_eq!(
+        client
+            .post("/api/v1/functions/openfaas-fn/nothing/trial", "")
+            .status,
+        404
+    );
+}
+
+fn runs_say_why_the_latest_version_cannot_start(demo: &Demo) {
+    let client = demo.client();
+    save(demo, "print('old')");
+    demo.wait("the trial", || {
+        (demo.function("work")["trial"]["result"] == "passed").then_some(())
+    });
+    let mut huge = python("work", "openfaas-fn", "print('new')");
+    huge["requests"] = json!({"memory": "64Gi"});
+    change(&client, "PUT", "/system/functions", &huge);
+    let version = client.get(SOURCE).json()["version"].to_string();
+    let editor = client.clone().with("x-function-version", &version);
+    let run = client.post_json(&format!("/api/v1/functions/{WORK}/runs"), &json!({}));
+    assert!(
+        run.status == 503 && run.text().contains("memory"),
+        "{}",
+        run.text()
+    );
+    assert_eq!(editor.get("/function/work").status, 503);
+    assert_eq!(client.get("/function/work").text(), "old\n");
 }
 
 #[test]
