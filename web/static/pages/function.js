@@ -151,13 +151,11 @@ function showDetails(fn) {
   const why = fn.why ?? fn.sentences;
   // The first sentence only counts the replicas.
   trial = { note: fn.trial?.note?.text, instead: fn.sentences[0] };
-  const restriction = fn.sentences.find((_, at) => fn.sentences_i18n?.[at]?.id === "status.fallback-restricted");
-  const noted = trial.note ? [trial.note, restriction].filter(Boolean) : [];
-  sayWithCode($("fallback"), noted.join(" ")).hidden = !trial.note;
+  sayWithCode($("fallback"), trial.note ?? "").hidden = !trial.note;
   if (summary) showStanding(summary);
   const advice = why.find((_, at) => fn.why_i18n?.[at]?.id.startsWith("status.health-check-"));
   say($("health-check-advice"), advice?.replaceAll("`", "") ?? "").hidden = !advice;
-  const items = why.filter((sentence) => !noted.includes(sentence)).map((sentence) => h("li", null, withCode(sentence)));
+  const items = why.filter((sentence) => sentence !== trial.note).map((sentence) => h("li", null, withCode(sentence)));
   if (fn.error_response) items.push(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
   // Replacing unchanged text would lose the selection, and a screen reader's place.
   if ($("why").textContent !== items.map((item) => item.textContent).join("")) $("why").replaceChildren(...items);

@@ -92,7 +92,39 @@ fn pupil_can_continue_a_draft_on_another_device() {
     browser.click("#clash .line > :first-child");
     wait_for_drafts(0);
 
+    a_broken_save_is_marked_while_the_address_keeps_working(&visit);
     the_next_pupil_closes_the_editor_and_its_text_is_kept(&visit, &code);
+}
+
+fn a_broken_save_is_marked_while_the_address_keeps_working(visit: &Visit) {
+    let (browser, teacher) = (&visit.browser, visit.demo.client());
+    let save = |code: &str, result: &str| {
+        paste(browser, code);
+        browser.click("#save");
+        visit.demo.wait("the trial's result", || {
+            let path = "/api/v1/functions/ada/hello";
+            let is_saved = teacher.get(&format!("{path}/source")).json()["files"]["handler.py"] == code;
+            (is_saved && teacher.get(path).json()["trial"]["result"] == result).then_some(())
+        });
+    };
+    save("print('working')", "passed");
+    save("pass\nif broken", "failed");
+    browser.wait_for_text(".cm-line.wrong", "if broken");
+    browser.wait_for_visible_text("#trial", "the last version that worked");
+    assert_eq!(teacher.get("/function/hello.ada").text(), "working\n");
+
+    visit.open("/ui/functions/ada/hello#replicas");
+    browser.wait_for_text("#fallback", "handler.py, line 2");
+    browser.wait_for_text("#status", "previous version");
+    browser.wait(
+        "the note to appear only once",
+        "document.querySelector('main').innerText.split('What changed').length === 2",
+    );
+
+    visit.open("/ui/functions/ada/hello/code");
+    browser.wait_for_visible_text("#trial", "the last version that worked");
+    save("print('mended')", "passed");
+    browser.wait("the notice to go", "document.querySelector('#trial').hidden");
 }
 
 fn the_next_pupil_closes_the_editor_and_its_text_is_kept(visit: &Visit, code: &str) {

@@ -144,6 +144,18 @@ fn error_page_links_to_the_cause(visit: &Visit) {
     browser.wait_for_visible_text("#call-error", "no dice");
 }
 
+fn json_is_indented_without_changing_its_numbers(visit: &Visit) {
+    let handler = r#"print('{"id":12345678901234567890,"a":1.0,"a":1e400,"1":[]}')"#;
+    visit.demo.deploy(
+        json!({"service": "numbers", "source": {"runtime": "python", "files": {"handler.py": handler}}}),
+    );
+    visit.open("/ui/functions/openfaas-fn/numbers");
+    run(
+        visit,
+        "{\n  \"id\": 12345678901234567890,\n  \"a\": 1.0,\n  \"a\": 1e400,\n  \"1\": []\n}",
+    );
+}
+
 /// Simulates a read-only user by replacing the page's permissions before its modules run.
 fn a_viewer_reads_and_runs(visit: &Visit) {
     let browser = &visit.browser;
@@ -226,6 +238,7 @@ fn unsaved_text_is_kept(visit: &Visit) {
         "!document.querySelector('#send').hasAttribute('aria-busy')",
     );
     wait_for_code(browser, "'unsaved'");
+    browser.wait_for_visible_text("#refused", "Your text is kept as a draft");
     offline(false);
     browser.reload();
     wait_for_code(browser, "'mine'");
@@ -290,6 +303,7 @@ mod long {
         unsaved_text_is_kept(&visit);
         signing_out_discards_unsaved_text(&visit);
         error_page_links_to_the_cause(&visit);
+        json_is_indented_without_changing_its_numbers(&visit);
     }
 
     #[test]
