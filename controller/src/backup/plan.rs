@@ -173,6 +173,15 @@ impl Backups {
                 "HTTPS only was not restored, because some controllers have not been updated. Turn it on in Settings > HTTPS."
             ));
         }
+        if !self.bramble.controllers_are_current() {
+            for item in items.iter_mut().filter(|item| !already_exists(&state, item)) {
+                if let Item::Function(saved) = item
+                    && !saved.drop_versions()
+                {
+                    self.bramble.require_current_controllers()?;
+                }
+            }
+        }
         let starts = is_new && request.is_everything() && !added.is_empty();
         Ok(Ok(Plan {
             backup,

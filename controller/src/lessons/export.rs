@@ -15,9 +15,29 @@ use api::{
         templates::{HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
     },
 };
-use cluster::State;
+use cluster::{State, functions::source::SourceVersion};
 use serde_json::{Value, json};
 use tar::{Builder, Header};
+
+/// The folder, within a pupil's, for the versions that serve because the latest ones do not work. No function can have
+/// this name.
+const SERVING: &str = "_serving";
+
+/// The settings and the source code of one version of a function.
+type Exported<'a> = (&'a FunctionSpec, Option<&'a SourceVersion>);
+
+/// Returns the stacks of the pupil in `namespace`, each with its folder. The latest versions are in `folder` itself.
+fn stacks<'a>(state: &'a State, namespace: &'a str, folder: &str) -> Vec<(String, Vec<Exported<'a>>)> {
+    let functions = || state.functions_in(namespace).map(|(_, function)| function);
+    let latest = functions().map(|function| (&*function.spec, function.source.as_deref()));
+    let serving = functions().filter_map(|function| function.serving_instead());
+    let mut stacks = vec![
+        (folder.to_owned(), Vec::from_iter(latest)),
+        (format!("{folder}/{SERVING}"), Vec::from_iter(serving)),
+    ];
+    stacks.retain(|(_, functions)| !functions.is_empty());
+    stacks
+}
 
 /// Builds a tar archive of the lesson `code`. For each pupil who has functions, it contains `CODE/NAMESPACE/stack.yaml`
 /// and, next to that file, one source code folder per function. `at` is the modification time of all files.
@@ -28,17 +48,15 @@ fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
     let mut add = |path: &str, text: &str| append(&mut archive, path, text.as_bytes(), at);
     for (namespace, pupil) in state.pupils(code) {
-        let folder = format!("{code}/{namespace}");
-        let mut stack = String::new();
-        let functions = state.functions().iter();
-        for (name, function) in functions.filter(|(name, _)| name.namespace() == namespace) {
-            let source = function.source.as_ref().map(|saved| &*saved.source);
-            stack += &entry(&function.spec, name.name(), source);
-            for (file, text) in source.iter().flat_map(|source| &source.files) {
-                add(&format!("{folder}/{}/{file}", name.name()), text)?;
+        for (folder, functions) in stacks(state, namespace, &format!("{code}/{namespace}")) {
+            let mut stack = String::new();
+            for (spec, saved) in functions {
+                let (name, source) = (spec.name.name(), saved.map(|saved| &*saved.source));
+                stack += &entry(spec, name, source);
+                for (file, text) in source.iter().flat_map(|source| &source.files) {
+                    add(&format!("{folder}/{name}/{file}"), text)?;
+                }
             }
-        }
-        if !stack.is_empty() {
             add(&format!("{folder}/stack.yaml"), &stack_file(&pupil.name, &stack))?;
         }
     }
@@ -50,16 +68,12 @@ fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
 fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for (namespace, _) in state.pupils(code) {
-        for (name, function) in state
-            .functions()
-            .iter()
-            .filter(|(name, _)| name.namespace() == namespace)
-        {
-            for (path, stored) in function.source.iter().flat_map(|source| &source.data) {
-                files.push((
-                    format!("{code}/{namespace}/{}/{path}", name.name()),
-                    stored.file.sha256.clone(),
-                ));
+        for (folder, functions) in stacks(state, namespace, &format!("{code}/{namespace}")) {
+            for (spec, saved) in functions {
+                for (path, stored) in saved.iter().flat_map(|saved| &saved.data) {
+                    let path = format!("{folder}/{}/{path}", spec.name.name());
+                    files.push((path, stored.file.sha256.clone()));
+                }
             }
         }
     }

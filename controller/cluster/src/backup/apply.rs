@@ -114,13 +114,16 @@ impl Change<'_> {
             self.state.kv.insert(name.clone(), Arc::new(keys));
         }
         // Use the time of the restore, because call totals and schedules start afresh.
-        let function = Function {
+        let mut function = Function {
             source: saved.source,
             earlier_sources: saved.earlier_sources,
             earlier_files: saved.earlier_files,
+            history: saved.history,
             ..Function::new(saved.spec, self.revision, saved.wanted, self.at)
         };
-        self.state.functions.insert(name, Arc::new(function));
+        self.state.adopt_versions(&mut function, saved.fallbacks);
+        self.state.functions.insert(name.clone(), Arc::new(function));
+        self.limit_history(&name);
         self.routes_changed();
         Ok(())
     }

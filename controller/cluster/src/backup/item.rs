@@ -15,6 +15,7 @@ use crate::{
         data::earlier::EarlierFiles,
         secrets::SecretName,
         source::{SourceVersion, earlier::EarlierSources},
+        versions::{History, KeptVersion},
     },
     kv::Value,
     lessons::Lesson,
@@ -109,6 +110,31 @@ pub struct SavedFunction {
     /// Whether the function's namespace required credentials when the backup was made.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auth_required: bool,
+    /// The version that serves while the latest one does not work or is on trial, and any proven one behind it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fallbacks: Vec<KeptVersion>,
+    /// The versions that the function has had.
+    #[serde(default, skip_serializing_if = "History::is_unused")]
+    pub history: History,
+}
+
+impl SavedFunction {
+    /// Returns the spec and source code of the latest version, and then those of the fallbacks.
+    pub(super) fn versions(&self) -> impl Iterator<Item = (&FunctionSpec, Option<&SourceVersion>)> {
+        let fallbacks = self.fallbacks.iter();
+        let fallbacks = fallbacks.map(|kept| (&*kept.fallback.spec, kept.source.as_deref()));
+        std::iter::once((&*self.spec, self.source.as_deref())).chain(fallbacks)
+    }
+
+    /// Drops what controllers of the previous release cannot store. Returns false if the function cannot do without it,
+    /// because its fallback serves.
+    pub fn drop_versions(&mut self) -> bool {
+        self.history = History::default();
+        let fallbacks = std::mem::take(&mut self.fallbacks);
+        fallbacks
+            .first()
+            .is_none_or(|kept| !kept.fallback.stage.falls_back())
+    }
 }
 
 impl ToMessage for Item {
@@ -156,13 +182,22 @@ impl Item {
                     let name = message!("backup.item-earlier-file", "an earlier file of {name}", name);
                     (file.sha256.clone(), name)
                 });
-                let data = function.source.iter().flat_map(|source| &source.data);
+                let replaced = function.history.data_files().map(|file| {
+                    let name = message!(
+                        "backup.item-version-file",
+                        "a file of an earlier version of {name}",
+                        name
+                    );
+                    (file.sha256.clone(), name)
+                });
+                let sources = function.versions().filter_map(|(_, source)| source);
+                let data = sources.flat_map(|source| &source.data);
                 let current = data.map(|(path, stored)| {
                     let name = message!("backup.item-file", "{path} of {name}", path, name);
                     (stored.file.sha256.clone(), name)
                 });
                 // A current file's name takes precedence.
-                let files: BTreeMap<_, _> = earlier.chain(current).collect();
+                let files: BTreeMap<_, _> = replaced.chain(earlier).chain(current).collect();
                 files.into_iter().collect()
             }
             _ => Vec::new(),

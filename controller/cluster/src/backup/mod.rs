@@ -81,9 +81,10 @@ impl Item {
         }
     }
 
-    /// Whether the item is a function with this image.
+    /// Whether the item is a function whose latest version or fallback has this image.
     pub fn runs(&self, image: &str) -> bool {
-        self.function().is_some_and(|saved| saved.spec.image == image)
+        self.function()
+            .is_some_and(|saved| saved.versions().any(|(spec, _)| spec.image == image))
     }
 
     pub(crate) fn namespace(&self) -> Option<(&String, &Namespace)> {
@@ -139,6 +140,8 @@ pub fn items(state: &State) -> Vec<Item> {
                 .keys(name)
                 .map(|keys| keys.values.clone())
                 .unwrap_or_default(),
+            fallbacks: function.kept_versions(),
+            history: function.history.clone(),
         }))
     });
     let user_data = namespaces.chain(lessons).chain(users).chain(secrets);
@@ -173,14 +176,19 @@ fn packages(state: &State) -> Vec<Item> {
 /// can be pushed again.
 pub fn images(state: &State) -> BTreeSet<String> {
     let is_manual = |source: &ImageSource| matches!(source, ImageSource::Engine(_) | ImageSource::Pushed(_));
-    let functions = state.functions.values();
-    let manual = functions.filter(|function| {
-        function
-            .image
-            .as_ref()
-            .is_some_and(|facts| is_manual(&facts.source))
-    });
-    manual.map(|function| function.spec.image.clone()).collect()
+    let mut names = BTreeSet::new();
+    for function in state.functions.values() {
+        let fallbacks = function.fallbacks().map(|kept| (kept.version, &kept.spec));
+        for (version, spec) in fallbacks.chain([(function.version, &function.spec)]) {
+            if function
+                .image_of(version)
+                .is_some_and(|facts| is_manual(&facts.source))
+            {
+                names.insert(spec.image.clone());
+            }
+        }
+    }
+    names
 }
 
 /// Whether `state` already has an item with this name. A restore leaves existing items unchanged.

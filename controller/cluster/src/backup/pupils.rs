@@ -168,10 +168,12 @@ impl DisplacedPupils {
                     }
                     Arc::make_mut(&mut saved.spec).name = FunctionName::new(old.name(), &place.namespace)
                         .expect("the suffix keeps a namespace valid");
+                    let fallbacks = saved.fallbacks.iter_mut().filter_map(|kept| kept.source.as_mut());
                     change_author(
-                        &mut saved.source,
+                        fallbacks.chain(&mut saved.source),
                         &mut saved.earlier_sources,
                         &mut saved.earlier_files,
+                        &mut saved.history,
                         old.namespace(),
                         &place.namespace,
                     );

@@ -91,16 +91,18 @@ pub fn suggest<'a>(keys: impl IntoIterator<Item = &'a str>) -> String {
 
 /// Returns the keys of the secrets and packages that a function needs.
 fn needs_of(saved: &SavedFunction) -> Vec<String> {
+    // A fallback gets only the secrets that the latest version has too.
     let spec = &saved.spec;
-    let registry = (saved.source.is_none() && !spec.image.starts_with("bramble/")).then_some(REGISTRY_SECRET);
+    let mut images = saved.versions().filter(|(_, source)| source.is_none());
+    let is_pulled = images.any(|(spec, _)| !spec.image.starts_with("bramble/"));
+    let registry = is_pulled.then_some(REGISTRY_SECRET);
     let secrets = spec.secrets.iter().map(String::as_str).chain(registry);
     let secrets = secrets.map(|name| format!("secret:{}", SecretName::new(spec.name.namespace(), name)));
     let requirements = saved
-        .source
-        .as_ref()
-        .and_then(|version| version.source.requirements());
-    let lock = requirements.and_then(|text| Requirements::parse(text).ok()?.key());
-    secrets.chain(lock.map(|key| format!("lock:{key}"))).collect()
+        .versions()
+        .filter_map(|(_, code)| code?.source.requirements());
+    let locks = requirements.filter_map(|text| Requirements::parse(text).ok()?.key());
+    secrets.chain(locks.map(|key| format!("lock:{key}"))).collect()
 }
 
 /// Returns `item` as it must be restored, or `None` if its owner already has it. A secret's value must have been

@@ -60,6 +60,8 @@ impl Change<'_> {
                 } else {
                     (None, Vec::from_iter(old.sources()).into())
                 };
+                let mut renewed = self.renewed(old);
+                renewed.history.rebase(&old.spec, &spec);
                 Function {
                     wanted: self.state.replicas_when_deployed(&spec),
                     scaled_by_load: old.scaled_by_load && spec.scale_min().is_none(),
@@ -69,7 +71,7 @@ impl Change<'_> {
                     source,
                     earlier_sources,
                     spec,
-                    ..self.renewed(old)
+                    ..renewed
                 }
             }
         };

@@ -94,10 +94,11 @@ impl SourceVersion {
 }
 
 /// Returns the versions of `function` to keep when `new` is saved, oldest first. Of the versions created by console
-/// runs, only the newest is kept, so that runs do not push the user's edits out of the history.
+/// runs, only the newest is kept, so that runs do not push the user's edits out of the history. Nor do broken saves push
+/// out the last code that worked.
 pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
-    let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
-    let versions: Vec<_> = function.sources().collect();
+    let (spared, versions): (Vec<_>, Vec<_>) = function.sources().partition(|saved| function.spares(saved));
+    let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes() + bytes(&spared));
     let last_run = versions
         .iter()
         .rfind(|saved| saved.by_run)
@@ -106,7 +107,7 @@ pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<So
         .iter()
         .rev()
         .filter(|saved| !saved.by_run || Some(saved.version) == last_run);
-    let newest = eligible.take(MAX_VERSIONS - 1);
+    let newest = eligible.take((MAX_VERSIONS - 1).saturating_sub(spared.len()));
     let fitting = newest.take_while(|version| {
         let rest = room.checked_sub(version.source.bytes());
         room = rest.unwrap_or_default();
@@ -114,6 +115,12 @@ pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<So
     });
     let mut retained: Vec<_> = fitting.cloned().collect();
     retained.reverse();
+    for saved in spared {
+        retained.insert(
+            retained.partition_point(|other| other.version < saved.version),
+            saved,
+        );
+    }
     for version in retained.iter_mut().filter(|version| !version.data.is_empty()) {
         Arc::make_mut(version).data.clear();
     }

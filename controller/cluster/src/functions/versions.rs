@@ -7,9 +7,12 @@
 mod action;
 mod apply;
 pub mod history;
+mod kept;
+pub mod rollback;
 
 pub use action::{DeployedFiles, Evidence, Extras, Origin, VersionAction, changed_function};
 pub use history::History;
+pub use kept::KeptVersion;
 
 use crate::functions::Function;
 

@@ -1,7 +1,7 @@
 //! Carries out a merge. Quotas and storage shares are not checked, because a merge does not increase the amount of
 //! stored data.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use api::{FunctionName, message};
 
@@ -112,7 +112,6 @@ impl Change<'_> {
     fn merge_function(&mut self, old: &FunctionName, new: &FunctionName, merge: &Merge) {
         let requires_auth = self.state.requires_auth(&merge.from);
         self.move_function(old, new, |function| {
-            let spec = Arc::make_mut(&mut function.spec);
             if old.namespace() == merge.from {
                 let renamed = |name: &String| {
                     merge
@@ -121,22 +120,25 @@ impl Change<'_> {
                         .map_or(name.as_str(), |(new, _)| new.name())
                         .to_owned()
                 };
-                spec.secrets = spec.secrets.iter().map(renamed).collect();
+                for spec in function.specs_mut() {
+                    spec.secrets = spec.secrets.iter().map(renamed).collect();
+                }
             }
             if requires_auth {
-                spec.require_auth();
+                Arc::make_mut(&mut function.spec).require_auth();
             }
             change_author(
-                &mut function.source,
+                function.older_sources.values_mut().chain(&mut function.source),
                 &mut function.earlier_sources,
                 &mut function.earlier_files,
+                &mut function.history,
                 &merge.from,
                 &merge.into,
             );
         });
     }
 
-    /// Moves a function with its history, data files and key-value data. The moved function sleeps until it is called.
+    /// Moves a function with its history, fallbacks, data files and key-value data. The moved function sleeps until it is called.
     pub(crate) fn move_function(
         &mut self,
         old: &FunctionName,
@@ -150,19 +152,21 @@ impl Change<'_> {
         self.delete_function(old);
         Arc::make_mut(&mut function.spec).name = new.clone();
         adapt(&mut function);
-        let function = Function {
+        // A function without a history loses its fallback, because stored commands must keep their result.
+        let kept = if function.history.is_unused() {
+            Vec::new()
+        } else {
+            function.kept_versions()
+        };
+        let mut function = Function {
             version: self.revision,
             wanted: 0,
             scaled_by_load: false,
             // The new creation time resets the function's totals and schedules.
             created: self.at,
-            older: BTreeMap::new(),
-            older_images: BTreeMap::new(),
-            older_sources: BTreeMap::new(),
-            older_egress: BTreeMap::new(),
-            fallback: None,
             ..function
         };
+        self.state.adopt_versions(&mut function, kept);
         self.state.functions.insert(new.clone(), Arc::new(function));
         self.state.kv.extend(keys.map(|keys| (new.clone(), keys)));
         self.route_changed(new);

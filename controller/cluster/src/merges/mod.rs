@@ -28,6 +28,7 @@ use crate::{
         data::earlier::EarlierFiles,
         secrets::SecretName,
         source::{SourceVersion, earlier::EarlierSources},
+        versions::History,
     },
     sealed::Sealed,
     state::{State, command::Actor},
@@ -139,30 +140,32 @@ fn moves(state: &State, from: &str, into: &str) -> Vec<(FunctionName, Option<Fun
 
 /// Credits the code and data files of the user `from` to `into`, so that they still count as the pupil's own work in
 /// another namespace.
-pub(crate) fn change_author(
-    current: &mut Option<Arc<SourceVersion>>,
+pub(crate) fn change_author<'a>(
+    in_use: impl Iterator<Item = &'a mut Arc<SourceVersion>>,
     earlier: &mut EarlierSources,
     files: &mut Arc<EarlierFiles>,
+    history: &mut History,
     from: &str,
     into: &str,
 ) {
     let (former, owner) = (Actor::User(from.to_owned()), Actor::User(into.to_owned()));
-    let mut versions = earlier.versions();
-    for version in versions.iter_mut().chain(current) {
-        let version = Arc::make_mut(version);
-        let files = version.data.values_mut().map(|file| &mut file.by);
-        for author in files.chain([&mut version.by]).filter(|author| **author == former) {
+    let credit = |author: &mut Actor| {
+        if *author == former {
             author.clone_from(&owner);
         }
-    }
+    };
+    let credit_code = |version: &mut Arc<SourceVersion>| {
+        let version = Arc::make_mut(version);
+        let files = version.data.values_mut().map(|file| &mut file.by);
+        files.chain([&mut version.by]).for_each(credit);
+    };
+    let mut versions = earlier.versions();
+    versions.iter_mut().for_each(credit_code);
     *earlier = versions.into();
-    for stored in Arc::make_mut(files)
-        .sets
-        .iter_mut()
-        .filter(|stored| stored.by == former)
-    {
-        stored.by.clone_from(&owner);
-    }
+    in_use.for_each(credit_code);
+    let sets = Arc::make_mut(files).sets.iter_mut();
+    sets.map(|stored| &mut stored.by).for_each(credit);
+    history.authors_mut().for_each(credit);
 }
 
 /// Whether the function's owner has edited the function or has a draft for it.

@@ -85,9 +85,19 @@ fn stored(state: &State, namespace: &str) -> (u64, u64) {
     )
 }
 
+/// Returns the keys of the package locks that replaced versions have, outside closed classes.
+fn locks_in_history(state: &State) -> BTreeSet<String> {
+    let sources = state.functions().values().flat_map(|function| {
+        let earlier = function.earlier_sources.uncompressed().iter();
+        earlier.filter(|source| function.history.refers_to(source))
+    });
+    let locks = sources.filter_map(|saved| state.packages.lock_of(&saved.source));
+    locks.map(|(key, _)| key.clone()).collect()
+}
+
 /// Checks that there is enough storage for `action`. If necessary, the returned action also evicts unused package
-/// locks: first in its own namespace, then in all namespaces. The `recent` locks stay, because source code that needs
-/// them is about to be saved.
+/// locks: first in its own namespace, then in all namespaces, and last those that a rollback would need. The `recent`
+/// locks stay, because source code that needs them is about to be saved.
 ///
 /// # Errors
 /// A message that names the limit. An action that needs no more storage is always admitted.
@@ -102,10 +112,15 @@ pub fn admit(
     };
     let (share, before) = (share(state, namespace, STORAGE_POOL), stored(state, namespace));
     let unused = &state.unused_locks() - recent;
-    let is_own = |key: &&String| state.packages.locks[*key].namespace == namespace;
-    let own = unused.iter().filter(is_own).cloned().collect();
+    let spare = &unused - &locks_in_history(state);
+    let own = |keys: &BTreeSet<String>| -> BTreeSet<String> {
+        let is_own = |key: &&String| state.packages.locks[*key].namespace == namespace;
+        keys.iter().filter(is_own).cloned().collect()
+    };
+    let (own_spare, own_unused) = (own(&spare), own(&unused));
+    let steps = [BTreeSet::new(), own_spare, spare, own_unused].map(|keys| (keys, false));
     let mut is_share_full = false;
-    for (keys, is_last) in [(BTreeSet::new(), false), (own, false), (unused, true)] {
+    for (keys, is_last) in steps.into_iter().chain([(unused, true)]) {
         let mut action = action.clone();
         if let PackageAction::PutLock { evict, .. } | PackageAction::PutWheel { evict, .. } = &mut action {
             *evict = keys;

@@ -130,7 +130,9 @@ fn is_new_item(item: &Item) -> bool {
     match item {
         Item::Setting(setting) => matches!(setting, SavedSetting::HttpsOnly(_)),
         Item::Lesson { lesson, .. } => is_new_lesson(lesson),
-        Item::Function(saved) => is_new_spec(&saved.spec),
+        Item::Function(saved) => {
+            !saved.history.is_unused() || !saved.fallbacks.is_empty() || is_new_spec(&saved.spec)
+        }
         Item::Namespace { namespace, .. } => is_new_namespace(namespace),
         _ => false,
     }

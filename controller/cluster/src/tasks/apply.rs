@@ -182,7 +182,8 @@ impl Change<'_> {
 
     fn update_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
         let name = spec.name.clone();
-        let was_asleep = self.state.function(&name).is_some_and(|copy| copy.wanted == 0);
+        let before = self.state.functions.get(&name).cloned();
+        let was_asleep = before.as_ref().is_some_and(|copy| copy.wanted == 0);
         self.deploy_source(spec, Arc::clone(&starter.source), Expect::Present)?;
         // A minimum number of replicas would otherwise wake every copy.
         if was_asleep
@@ -193,10 +194,13 @@ impl Change<'_> {
         }
         let copy = self.state.current_source(&name)?;
         let changes = FileChanges::for_copy(starter, copy, name.namespace(), self.keeps_files);
-        if changes.is_empty() {
-            return Ok(());
+        if !changes.is_empty() {
+            self.change_files(&name, copy.version, changes)?;
         }
-        self.change_files(&name, copy.version, changes)
+        if let Some(before) = before {
+            self.record_handout(&before);
+        }
+        Ok(())
     }
 
     pub(super) fn withdraw_task(&mut self, code: &str, task: &FunctionName) -> Result<(), Refusal> {

@@ -3,6 +3,7 @@
 
 mod about;
 pub mod causes;
+mod changes;
 mod deployment;
 mod engine;
 mod health_check;
@@ -15,6 +16,7 @@ mod scene;
 mod source;
 mod summary;
 mod trial;
+mod versions;
 mod why;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -52,6 +54,7 @@ pub use scene::{Audience, Scene};
 pub use source::{earlier_files, source, source_changes, source_version};
 pub use summary::{function_summaries, function_summaries_where};
 pub use trial::blocked_note;
+pub use versions::versions;
 
 /// The maximum number of events in the response about a function.
 const EVENTS_SHOWN: usize = 50;

@@ -1,7 +1,5 @@
 //! Says whether a function's latest version can start, and if not, why, what changed and which version serves.
 
-mod changes;
-
 use api::{
     FunctionName, Message,
     leader::sync::Phase,
@@ -10,7 +8,7 @@ use api::{
     v1::{self, TrialResult},
 };
 
-use super::{obstacle, placed};
+use super::{changes, obstacle, placed};
 use crate::{
     functions::{
         Function,

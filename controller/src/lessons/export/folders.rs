@@ -8,7 +8,7 @@ use cluster::State;
 use super::{
     entry,
     results::{self, Row},
-    stack_file,
+    stack_file, stacks,
 };
 use crate::lessons::archive::{Archive, portable};
 
@@ -34,7 +34,6 @@ pub(super) fn class_archive(
     let (mut archive, mut rows, root) = (Archive::default(), Vec::new(), portable(title));
     let mut pupils: Vec<_> = state.pupils(code).collect();
     pupils.sort_by_key(|(_, pupil)| pupil.name.to_lowercase());
-    let mut folders = Vec::new();
     for &(namespace, pupil) in &pupils {
         let functions: Vec<_> = state.functions_in(namespace).collect();
         let mut progress = progress.remove(namespace).unwrap_or_default();
@@ -50,28 +49,23 @@ pub(super) fn class_archive(
                     .unwrap_or_default(),
             });
         }
-        folders.push((pupil, functions));
     }
     // Add `results.csv` first, so that no pupil's folder can take that name.
     archive.add(
         &format!("{root}/results.csv"),
         results::csv(rows, locale.separator, &locale.zone)?,
     );
-    for (pupil, functions) in folders {
+    for (namespace, pupil) in pupils {
         let folder = archive.reserve(&format!("{root}/{}", portable(&pupil.name)));
-        let mut entries = String::new();
-        for (name, function) in functions {
-            let subfolder = portable(name.name());
-            entries += &entry(
-                &function.spec,
-                &subfolder,
-                function.source.as_ref().map(|saved| &*saved.source),
-            );
-            if let Some(version) = &function.source {
-                archive.add_function(&format!("{folder}/{subfolder}"), version);
+        for (folder, functions) in stacks(state, namespace, &folder) {
+            let mut entries = String::new();
+            for (spec, saved) in functions {
+                let subfolder = portable(spec.name.name());
+                entries += &entry(spec, &subfolder, saved.map(|saved| &*saved.source));
+                if let Some(version) = saved {
+                    archive.add_function(&format!("{folder}/{subfolder}"), version);
+                }
             }
-        }
-        if !entries.is_empty() {
             archive.add(&format!("{folder}/stack.yaml"), stack_file(&pupil.name, &entries));
         }
         for draft in &pupil.drafts {

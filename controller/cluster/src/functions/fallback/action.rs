@@ -98,7 +98,7 @@ impl FeatureAction for FallbackAction {
                 proven,
             } => {
                 change.check_judged(&name, version, number, proven)?;
-                change.settle_proven(&name, proven);
+                change.settle_proven(&name, proven, stage);
                 change.judge_update(&name, stage, reason, restricted, number.is_some());
                 Ok(())
             }

@@ -124,13 +124,18 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn settle_proven(&mut self, name: &FunctionName, change: Option<Proven>) {
+    /// Applies `change`, just before the update enters the stage `next`.
+    pub(super) fn settle_proven(&mut self, name: &FunctionName, change: Option<Proven>, next: Option<Stage>) {
         if let Some(change) = change
-            && let Some(function) = self.state.functions.get_mut(name)
-            && let Some(fallback) = &mut Arc::make_mut(function).fallback
+            && let Some(function) = self.state.functions.get_mut(name).map(Arc::make_mut)
+            && let Some(fallback) = &mut function.fallback
             && let Some(proven) = fallback.proven.take()
             && change == Proven::Restore
         {
+            // Unless the update takes over, the unproven version gives way because it has crashed.
+            if next.is_some_and(|next| next != Stage::Serving) {
+                function.history.mark_failed(fallback.shown_number());
+            }
             let stage = fallback.stage;
             *fallback = Fallback { stage, ..*proven };
         }

@@ -188,7 +188,7 @@ impl Change<'_> {
         let room = self.limits.total(MAX_BYTES).checked_sub(others + new.bytes());
         let room = room.ok_or(Refusal::NoRoomForSource)?;
         while bytes(&retained) > room {
-            retained.remove(0);
+            retained.remove(function.map_or(0, |function| function.next_code_to_drop(&retained)));
         }
         Ok(retained)
     }
@@ -233,7 +233,8 @@ impl Change<'_> {
         }
     }
 
-    /// Drops earlier versions in `namespace`, the oldest first and `spared` last, until its source code fits `budget`.
+    /// Drops earlier versions in `namespace`, until its source code fits `budget`. The oldest go first. The last code that
+    /// worked goes after the rest, and `spared` goes last.
     fn drop_oldest_versions(&mut self, namespace: &str, budget: u64, spared: Option<u64>) {
         let functions = self.state.functions.iter_mut();
         let mut functions: Vec<_> = functions
@@ -245,17 +246,19 @@ impl Change<'_> {
                 .iter_mut()
                 .filter(|function| !function.earlier_sources.is_empty());
             let histories = with_history.map(|function| (function.earlier_sources.versions(), function));
-            let oldest = histories.min_by_key(|(versions, _)| {
-                versions
-                    .first()
-                    .map(|first| (Some(first.version) == spared, first.version))
+            let oldest = histories.min_by_key(|(versions, function)| {
+                let next = versions.get(function.next_code_to_drop(versions));
+                next.map(|next| (Some(next.version) == spared, function.spares(next), next.version))
             });
-            let Some((versions, function)) = oldest else {
+            let Some((mut versions, function)) = oldest else {
                 return;
             };
+            if !versions.is_empty() {
+                versions.remove(function.next_code_to_drop(&versions));
+            }
             let earlier = &mut Arc::make_mut(function).earlier_sources;
             used -= earlier.bytes();
-            *earlier = Vec::from_iter(versions.into_iter().skip(1)).into();
+            *earlier = versions.into();
             used += earlier.bytes();
         }
     }

@@ -79,7 +79,10 @@ impl Change<'_> {
         if is_new && let Some(before) = &before {
             self.begin_trial(before, replaced);
         }
-        self.record_version(name, before.as_deref(), is_new, origin, sent);
+        self.record_sent(name, before.as_deref(), sent);
+        if is_new {
+            self.record_version(name, before.as_deref(), origin, replaced);
+        }
         if origin == Origin::Folder
             && let Some(function) = self.state.functions.get_mut(name).map(Arc::make_mut)
         {

@@ -69,6 +69,8 @@ fn items() -> Vec<Item> {
         earlier_sources: vec![version(7, "one")].into(),
         earlier_files: Arc::default(),
         keys: [("visits".to_owned(), Value::from(&b"17"[..]))].into(),
+        fallbacks: Vec::new(),
+        history: Default::default(),
     };
     vec![
         Item::Setting(SavedSetting::Gateway(settings)),

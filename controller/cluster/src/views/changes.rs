@@ -1,29 +1,65 @@
-//! Says what an update has changed. It names variables, labels and annotations, but never their values.
+//! Says what a version has changed. It names variables, labels and annotations, but never their values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionSpec, Message, message, packages::REQUIREMENTS_FILE};
+use api::{
+    FunctionSpec, Message,
+    functions::{
+        images::ImageFacts,
+        source::{DataFiles, Source},
+    },
+    message,
+    packages::REQUIREMENTS_FILE,
+};
 
-use crate::functions::{Function, fallback::Fallback, source::SourceVersion};
+use crate::functions::{Function, fallback::Fallback};
 
 /// The maximum number of names of one kind.
 const MAX_NAMES: usize = 5;
 
+/// What a version consists of.
+pub(super) struct Parts<'a> {
+    pub(super) spec: &'a FunctionSpec,
+    pub(super) image: Option<&'a ImageFacts>,
+    pub(super) source: Option<&'a Source>,
+    pub(super) data: DataFiles,
+}
+
 /// Returns a sentence about the differences between `fallback` and the latest version, if there are any.
 pub(super) fn since(fallback: &Fallback, function: &Function) -> Option<Message> {
-    let mut changes = Vec::from_iter(image(fallback, function));
-    if let Some((old, new)) = function
-        .older_sources
-        .get(&fallback.version)
-        .zip(function.source.as_ref())
-    {
-        changes.extend(files(old, new));
-    }
-    changes.extend(settings(&fallback.spec, &function.spec));
+    let old = (
+        &fallback.spec,
+        fallback.version,
+        function.older_sources.get(&fallback.version),
+    );
+    let new = (&function.spec, function.version, function.source.as_ref());
+    let [old, new] = [old, new].map(|(spec, version, saved)| Parts {
+        spec,
+        image: function.image_of(version).map(|facts| &**facts),
+        source: saved.map(|saved| &*saved.source),
+        data: saved.map_or_default(|saved| saved.data_files()),
+    });
+    let changes = between(&old, &new, |_| false);
     (!changes.is_empty()).then(|| {
         let changes = Message::join(", ", changes);
         message!("status.changed", "What changed: {changes}.", changes)
     })
+}
+
+/// Lists the differences between two versions, apart from those in the files that runs have written.
+pub(super) fn between(old: &Parts<'_>, new: &Parts<'_>, is_written: impl Fn(&str) -> bool) -> Vec<Message> {
+    let mut changes = Vec::from_iter(image(old, new));
+    if let Some((before, after)) = old.source.zip(new.source) {
+        let mut texts = changed_keys(&before.files, &after.files);
+        let packages = texts.remove(REQUIREMENTS_FILE);
+        let any_deployed = |paths: BTreeSet<&str>| !paths.into_iter().all(&is_written);
+        let data = changed_keys(&old.data, &new.data);
+        changes.extend(any_deployed(texts).then(|| message!("status.changed-code", "the code")));
+        changes.extend(packages.then(|| message!("status.changed-packages", "the packages")));
+        changes.extend(any_deployed(data).then(|| message!("status.changed-files", "the data files")));
+    }
+    changes.extend(settings(old.spec, new.spec));
+    changes
 }
 
 /// Returns the keys whose values differ.
@@ -46,8 +82,8 @@ fn names(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Opti
     (!keys.is_empty()).then(|| (keys.len(), shown.join(", ")))
 }
 
-fn image(fallback: &Fallback, function: &Function) -> Option<Message> {
-    let (before, image) = (&fallback.spec.image, &function.spec.image);
+fn image(old: &Parts<'_>, new: &Parts<'_>) -> Option<Message> {
+    let (before, image) = (&old.spec.image, &new.spec.image);
     if before != image {
         return Some(message!(
             "status.changed-image-name",
@@ -56,19 +92,8 @@ fn image(fallback: &Fallback, function: &Function) -> Option<Message> {
             image
         ));
     }
-    let (old, new) = function.image_of(fallback.version).zip(function.image.as_ref())?;
+    let (old, new) = old.image.zip(new.image)?;
     (new.problem.is_none() && old.digest != new.digest).then(|| message!("status.changed-image", "the image"))
-}
-
-fn files(old: &SourceVersion, new: &SourceVersion) -> impl Iterator<Item = Message> + use<> {
-    let mut texts = changed_keys(&old.source.files, &new.source.files);
-    let packages = texts.remove(REQUIREMENTS_FILE);
-    let changes = [
-        (!texts.is_empty()).then(|| message!("status.changed-code", "the code")),
-        packages.then(|| message!("status.changed-packages", "the packages")),
-        (old.data_files() != new.data_files()).then(|| message!("status.changed-files", "the data files")),
-    ];
-    changes.into_iter().flatten()
 }
 
 fn settings(old: &FunctionSpec, new: &FunctionSpec) -> impl Iterator<Item = Message> + use<> {
