@@ -7,7 +7,7 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Everyday commands", &["login", "new", "up", "invoke", "logs", "functions", "app", "nodes", "problems"]),
     ("Back up and update", &["backup", "restore", "update"]),
-    ("Deploy and manage functions", &["store", "deploy", "describe", "why", "scale", "protect", "unprotect", "remove"]),
+    ("Deploy and manage functions", &["store", "deploy", "describe", "why", "versions", "rollback", "scale", "protect", "unprotect", "remove"]),
     ("Run scripts, jobs and queued calls", &["run", "map", "job", "calls"]),
     ("Manage data, packages and images", &["secret", "kv", "earlier-files", "package", "image"]),
     ("Manage classes and accounts", &["class", "user", "namespace", "token", "password", "logout"]),

@@ -45,6 +45,7 @@ pub const PAGES: &[Page] = &[
     page("function-queue", "/ui/functions/openfaas-fn/env#queued", "document.querySelector('#queued').checkVisibility()"),
     page("function-graphs", "/ui/functions/openfaas-fn/env#graphs", "document.querySelector('#graphs').checkVisibility()"),
     page("function-replicas", "/ui/functions/openfaas-fn/broken#replicas", "document.querySelectorAll('#why > li').length > 0"),
+    page("function-versions", "/ui/functions/openfaas-fn/env#versions", "document.querySelectorAll('#version-list > li').length > 0"),
     page("function-logs", "/ui/functions/openfaas-fn/env#logs", "document.querySelector('#lines').checkVisibility()"),
     page("function-settings", "/ui/functions/openfaas-fn/env#settings", "document.querySelector('[name=image]')?.value === 'bramble/env:latest'"),
     page("function-gone", "/ui/functions/openfaas-fn/none", "!document.querySelector('#gone').hidden"),

@@ -119,6 +119,10 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Up(Box<functions::up::UpArgs>),
     /// Deploy the functions in a stack file, or a single image
     Deploy(Box<functions::deploy::DeployArgs>),
+    /// List the versions of a function
+    Versions(functions::versions::VersionsArgs),
+    /// Go back to an earlier version of a function
+    Rollback(functions::versions::RollbackArgs),
     /// Invoke a function
     Invoke(Box<functions::invoke::InvokeArgs>),
     /// Restrict who can call a function
@@ -244,6 +248,8 @@ async fn dispatch(
         Command::New(args) => functions::new::create(&args, out),
         Command::Up(args) => functions::up::up(*args, out).await,
         Command::Deploy(args) => functions::deploy::deploy(*args, out).await,
+        Command::Versions(args) => functions::versions::versions(args, out).await,
+        Command::Rollback(args) => functions::versions::rollback(args, out).await,
         Command::Invoke(args) => functions::invoke::invoke(*args, out).await,
         Command::Protect(args) => functions::protection::protect(args, out).await,
         Command::Unprotect(args) => functions::protection::unprotect(args, out).await,

@@ -1,7 +1,7 @@
 //! Deploys functions and manages their source code, images and secrets.
 //!
 //! - [`openfaas`]: the OpenFaaS API for functions, secrets and logs; [`list`]: the more detailed views under `/api/v1/`
-//! - [`mod@patch`]: changing individual settings; [`folders`]: deploying code, settings and data files together
+//! - [`mod@patch`]: changing individual settings; [`versions`]: going back to an earlier version; [`folders`]: deploying code, settings and data files together
 //! - [`source`], [`secrets`]: source code and secrets for the nodes that run a function
 //! - [`images`], [`builds`]: resolving, uploading and building images
 //! - [`store`], [`templates`]: built-in functions, and templates for new ones
@@ -20,6 +20,7 @@ mod source;
 mod store;
 mod templates;
 mod unclaimed_grants;
+mod versions;
 
 use std::sync::Arc;
 
@@ -109,6 +110,7 @@ impl Functions {
                 error_keys::routes(),
                 call_errors::routes(),
                 patch::routes(),
+                versions::routes(),
                 folders::routes(),
                 source::http::routes(),
                 images::http::routes(),

@@ -266,6 +266,7 @@ const panels = {
   triggers,
   settings,
   data: onDemand(async () => (await import("../data/panel.js")).dataPanel(full)),
+  versions: onDemand(async () => (await import("../functions/versions.js")).versionsPanel(path, fetchDetails)),
   queued: onDemand(async () => (await import("../queue/table.js")).queueTable(full)),
 };
 let shown;

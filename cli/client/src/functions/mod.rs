@@ -16,4 +16,5 @@ pub(super) mod sleep;
 pub(super) mod stack;
 pub(super) mod store;
 pub(super) mod up;
+pub(super) mod versions;
 pub(super) mod wait;
