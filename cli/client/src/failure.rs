@@ -86,7 +86,16 @@ impl Failure {
     /// had credentials.
     pub(crate) fn from_client_error(error: ClientError, base: &str, signed_in: bool) -> Self {
         match error {
-            ClientError::Refused { status, message } => Self::from_status(status, &message, base, signed_in),
+            ClientError::Refused {
+                status: StatusCode::FORBIDDEN,
+                message,
+                is_about_user: true,
+            } => Self::failed(format!(
+                "Permission denied: {message}. Run `bramble login` to sign in as a different user."
+            )),
+            ClientError::Refused { status, message, .. } => {
+                Self::from_status(status, &message, base, signed_in)
+            }
             ClientError::InvalidUrl { .. } => Self::usage(error.to_string()),
             ClientError::Unreachable { ref source, .. } => {
                 let mut reason = source.to_string();
@@ -124,9 +133,6 @@ impl Failure {
                 Exit::NotSignedIn,
                 format!("Not signed in to {base}: run `bramble login -g {base}`."),
             ),
-            StatusCode::FORBIDDEN => Self::failed(format!(
-                "Permission denied: {message}. Run `bramble login` to sign in as a different user."
-            )),
             StatusCode::NOT_FOUND => Self::not_found(message),
             _ => Self::failed(message),
         }
@@ -164,6 +170,7 @@ mod tests {
         let error = ClientError::Refused {
             status,
             message: message.to_owned(),
+            is_about_user: message.contains("your role"),
         };
         Failure::from_client_error(error, "http://bramble.local", signed_in)
     }
@@ -213,6 +220,14 @@ mod tests {
             assert_eq!(failure.exit, exit, "{status}");
             assert!(failure.message.contains(expected), "{}", failure.message);
         }
+    }
+
+    #[test]
+    fn a_limit_is_not_a_sign_in_problem() {
+        assert_eq!(
+            failure_for(403, "the share is full", true).message,
+            "the share is full"
+        );
     }
 
     #[test]

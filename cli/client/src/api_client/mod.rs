@@ -10,7 +10,7 @@ mod tls;
 
 use std::{io, time::Duration};
 
-use api::v1::STALE;
+use api::{MessageId, v1::STALE};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -29,7 +29,7 @@ pub(crate) use tls::Trust;
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// Response timeout. An invocation may wait a minute for its replica.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -75,6 +75,8 @@ pub enum ClientError {
         status: StatusCode,
         /// The reason given by the bramble.
         message: String,
+        /// Whether the reason is who the user is, and not a limit or a rule that applies to everyone.
+        is_about_user: bool,
     },
     /// The response has an unexpected format.
     #[error("{url} sent an unexpected response")]
@@ -150,6 +152,20 @@ impl ApiResponse {
             return error.error.into();
         }
         self.text().trim().to_owned()
+    }
+
+    /// Converts an unsuccessful response to an error.
+    pub(crate) fn refusal(&self) -> ClientError {
+        let in_header = || MessageId::from_header(self.headers.get(api::message::HEADER)?.as_bytes());
+        let error = serde_json::from_slice::<api::v1::Error>(&self.body).ok();
+        let id = error
+            .and_then(|error| error.error.id().cloned())
+            .or_else(in_header);
+        ClientError::Refused {
+            status: self.status,
+            message: self.error_text(),
+            is_about_user: id.is_some_and(|id| id.id.starts_with("access.")),
+        }
     }
 }
 
@@ -378,14 +394,12 @@ impl ApiClient {
     }
 }
 
-fn error_for_status(response: ApiResponse) -> Result<ApiResponse, ClientError> {
+/// Turns an unsuccessful response into an error.
+pub(crate) fn error_for_status(response: ApiResponse) -> Result<ApiResponse, ClientError> {
     if response.status.is_success() {
         return Ok(response);
     }
-    Err(ClientError::Refused {
-        status: response.status,
-        message: response.error_text(),
-    })
+    Err(response.refusal())
 }
 
 #[cfg(test)]
@@ -405,6 +419,25 @@ mod tests {
         let old = HeaderMap::from_iter([(HeaderName::from_static(STALE), HeaderValue::from_static("12"))]);
         assert_eq!(response(old).stale(), Some(12));
         assert_eq!(response(HeaderMap::new()).stale(), None);
+    }
+
+    #[test]
+    fn only_a_missing_right_is_about_the_user() {
+        for (id, expected) in [("access.denied-role", true), ("files.function-full", false)] {
+            let response = ApiResponse {
+                status: StatusCode::FORBIDDEN,
+                headers: HeaderMap::new(),
+                body: serde_json::json!({"error": "no", "error_i18n": {"id": id}})
+                    .to_string()
+                    .into(),
+                node: None,
+            };
+            let refusal = response.refusal();
+            assert!(
+                matches!(refusal, ClientError::Refused { is_about_user, .. } if is_about_user == expected),
+                "{id}"
+            );
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ use super::{
     logins::{LoginFile, Logins},
 };
 use crate::{
-    api_client::{ApiClient, ApiResponse, ClientError, RequestBody, Trust},
+    api_client::{ApiClient, ApiResponse, ClientError, RESPONSE_TIMEOUT, RequestBody, Trust},
     failure::Failure,
     output::{human, out::Out, table},
     suggest,
@@ -258,6 +258,7 @@ impl Api {
             Err(ClientError::Refused {
                 status: StatusCode::PRECONDITION_REQUIRED,
                 message,
+                ..
             }) => Ok(Err(message)),
             Err(error) => Err(self.failure(error)),
         }
@@ -279,6 +280,23 @@ impl Api {
         response.map_err(|error| self.failure(error))
     }
 
+    /// Sends `body` with the response timeout extended by `extra`, and returns the response, whatever its status.
+    pub(crate) async fn send_bytes(
+        &self,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+        extra: Duration,
+    ) -> Result<ApiResponse, Failure> {
+        self.check_age(path).await?;
+        let within = RESPONSE_TIMEOUT + extra;
+        let response = self
+            .client
+            .send_with(method, path, HeaderMap::new(), body, within)
+            .await;
+        response.map_err(|error| self.failure(error))
+    }
+
     /// Sends a request unchanged and returns the response, whatever its status. The caller reads the body.
     pub(crate) async fn open(
         &self,
@@ -294,10 +312,7 @@ impl Api {
     /// Converts an unsuccessful response to a failure.
     pub(crate) async fn refusal(&self, response: Response<Incoming>) -> Failure {
         match self.client.read(response).await {
-            Ok(response) => self.failure(ClientError::Refused {
-                status: response.status,
-                message: response.error_text(),
-            }),
+            Ok(response) => self.failure(response.refusal()),
             Err(error) => self.failure(error),
         }
     }
