@@ -112,7 +112,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
     })?;
     if args.wait {
         let timeout = Duration::from_secs(u64::from(args.timeout));
-        wait::until_ready(&api, &name, timeout, out).await?;
+        wait::until_scaled(&api, &name, timeout, out).await?;
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use super::{
     deployment::{self, SpecFlags},
     describe,
     stack::{Selection, StackFunction, StringMap, source},
-    wait,
+    wait::{self, WaitFlags},
 };
 use crate::{
     connection::connect::{self, Api, Target},
@@ -92,23 +92,12 @@ pub(crate) struct DeployFlags {
     #[arg(long, value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     replace: bool,
 
-    /// Wait until the functions are ready, and show the reason if they fail to start
-    #[arg(long)]
+    /// Wait until all replicas are ready, even for a new function
+    #[arg(long, conflicts_with = "no_wait")]
     wait: bool,
 
-    /// Maximum time to wait for each function, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-    timeout: u32,
-}
-
-impl DeployFlags {
-    /// Flags that create or update a function without waiting for it to become ready.
-    pub(crate) const UPDATE: Self = Self {
-        update: true,
-        replace: false,
-        wait: false,
-        timeout: 0,
-    };
+    #[command(flatten)]
+    update_wait: WaitFlags,
 }
 
 /// Deploys a stack file or an image.
@@ -142,26 +131,49 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
         deployments.push(from_stack(&name, function, &args.spec, out)?);
     }
     let api = args.target.connect(gateway.as_deref()).await?;
-    let mut failed = Vec::new();
-    for deployment in &deployments {
-        match send(&api, deployment, &args.how, out).await {
-            Ok(()) => {}
-            Err(failure) if deployments.len() == 1 || failure.exit != Exit::Failed => return Err(failure),
-            // If one function fails to deploy, continue with the others.
+    let names = Vec::from_iter(deployments.iter().map(|deployment| deployment.service.as_str()));
+    let deploy_one = async |index: usize| send(&api, &deployments[index], &args.how, out).await;
+    in_order(&names, deploy_one, out).await
+}
+
+/// Calls `deploy` with the index of each of the functions `names`, and says which were deployed. If one is refused or
+/// cannot start, it continues with the others.
+pub(crate) async fn in_order(
+    names: &[&str],
+    deploy: impl AsyncFn(usize) -> Result<(), Failure>,
+    out: &Out,
+) -> Result<(), Failure> {
+    if names.len() == 1 {
+        return deploy(0).await;
+    }
+    let (mut deployed, mut failed, mut exit) = (Vec::new(), Vec::new(), Exit::Failed);
+    for (index, &name) in names.iter().enumerate() {
+        match deploy(index).await {
+            Ok(()) => deployed.push(name),
+            Err(failure) if failure.exit == Exit::BrokenPipe => return Err(failure),
             Err(failure) => {
-                out.note(format!("{}: {}", deployment.service, failure.message));
-                failed.push(deployment.service.as_str());
+                let prefix = format!("{name}: ");
+                let reason = failure.message.strip_prefix(&prefix).unwrap_or(&failure.message);
+                out.note(format!("{prefix}{reason}"));
+                failed.push(name);
+                exit = failure.exit;
             }
+        }
+        if exit != Exit::Failed {
+            break;
         }
     }
     if failed.is_empty() {
-        Ok(())
-    } else {
-        Err(Failure::failed(format!(
-            "failed to deploy: {}",
-            failed.join(", ")
-        )))
+        return out.line(format!("Deployed: {}.", deployed.join(", ")));
     }
+    let lists = [
+        ("failed to deploy", &failed[..]),
+        ("deployed", &deployed[..]),
+        ("not attempted", &names[deployed.len() + failed.len()..]),
+    ];
+    let lists = lists.iter().filter(|(_, list)| !list.is_empty());
+    let lists = Vec::from_iter(lists.map(|(label, list)| format!("{label}: {}", list.join(", "))));
+    Err(Failure::new(exit, lists.join("; ")))
 }
 
 /// Builds the deployment for a function in a stack file, reading the files that it refers to.
@@ -179,7 +191,7 @@ pub(crate) fn from_stack(
 }
 
 /// Deploys one function. Like other OpenFaaS clients, tries an update first, and creates the function if it does not
-/// exist yet.
+/// exist yet. An update is waited for, because its failure would otherwise go unnoticed.
 pub(crate) async fn send(
     api: &Api,
     deployment: &FunctionDeployment,
@@ -208,6 +220,7 @@ pub(crate) async fn send(
     } else {
         None
     };
+    let is_tried = updated.is_some() || flags.replace || deployment.source.is_some();
     let response = match updated {
         Some(response) => response,
         None => {
@@ -216,44 +229,46 @@ pub(crate) async fn send(
         }
     };
     out.line(format!("\nDeployed. {}.", response.status))?;
-    out.line(format!(
-        "URL: {}/function/{}\n",
-        api.base(),
-        connect::display_name(&name)
-    ))?;
+    print_address(api, &name, out)?;
     let v1::Deployed { notes } = serde_json::from_slice(&response.body).unwrap_or_default();
-    let print = |note: &Message| {
-        out.note(format!(
-            "{}: {}",
-            connect::display_name(&name),
-            table::plain(note)
-        ))
-    };
-    notes.iter().for_each(print);
+    print_notes(&name, &notes, out);
     if flags.wait {
-        let timeout = Duration::from_secs(u64::from(flags.timeout));
-        wait::until_ready(api, &name, timeout, out).await?;
+        wait::until_ready(api, &name, flags.update_wait.timeout(), out).await?;
+    } else if is_tried {
+        flags.update_wait.until_started(api, &name, out).await?;
     }
-    // Some warnings need the image, which may have arrived by now.
-    for warning in warnings(api, &name).await {
-        if !notes.contains(&warning) {
-            print(&warning);
-        }
-    }
+    print_warnings(api, &name, &notes, out).await;
     Ok(())
 }
 
-/// Returns the warnings in a function's status. Errors are ignored, because the deployment succeeded.
-async fn warnings(api: &Api, name: &FunctionName) -> Vec<Message> {
+/// Prints the address at which a function is called.
+pub(crate) fn print_address(api: &Api, name: &FunctionName, out: &Out) -> Result<(), Failure> {
+    out.line(format!(
+        "URL: {}/function/{}\n",
+        api.base(),
+        connect::display_name(name)
+    ))
+}
+
+/// Prints the bramble's notes on a deployment.
+pub(crate) fn print_notes(name: &FunctionName, notes: &[Message], out: &Out) {
+    for note in notes {
+        out.note(format!("{}: {}", connect::display_name(name), table::plain(note)));
+    }
+}
+
+/// Prints the warnings in a function's status that are not among its deployment's `notes`. Some need the image, which may
+/// have arrived by now. Errors are ignored, because the deployment succeeded.
+pub(crate) async fn print_warnings(api: &Api, name: &FunctionName, notes: &[Message], out: &Out) {
     let function = api.get::<v1::Function>(&describe::path(name)).await;
     let mut why = function.map(|function| function.why).unwrap_or_default();
     let prefixes = ["spec.", "status.health-check-", "status.waiting-for-image"];
     why.retain(|sentence| {
-        sentence
-            .id()
-            .is_some_and(|id| prefixes.iter().any(|prefix| id.id.starts_with(prefix)))
+        let id = sentence.id();
+        !notes.contains(sentence)
+            && id.is_some_and(|id| prefixes.iter().any(|prefix| id.id.starts_with(prefix)))
     });
-    why
+    print_notes(name, &why, out);
 }
 
 /// Removes a function for `--replace`, unless it has something that the deployment would not bring back. Returns

@@ -12,7 +12,7 @@ use http::{HeaderValue, Method, Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::describe;
+use super::{describe, wait::WaitFlags};
 use crate::{
     connection::connect::{self, Api, Named},
     failure::Failure,
@@ -40,6 +40,8 @@ pub(crate) struct ProtectArgs {
     /// Accept calls only from a comma-separated list of addresses and networks, or from `any`
     #[arg(long, value_name = "NETWORKS")]
     from: Vec<String>,
+    #[command(flatten)]
+    wait: WaitFlags,
 }
 
 /// Arguments of `unprotect`.
@@ -48,6 +50,8 @@ pub(crate) struct ProtectArgs {
 pub(crate) struct UnprotectArgs {
     #[command(flatten)]
     function: Named,
+    #[command(flatten)]
+    wait: WaitFlags,
 }
 
 /// Makes a function require credentials.
@@ -61,12 +65,12 @@ pub(crate) async fn protect(args: ProtectArgs, out: &Out) -> Result<(), Failure>
         }
     }
     annotate(&api, &name, annotations).await?;
-    let name = connect::display_name(&name);
-    out.line(format!("Protected: {name}."))?;
+    let shown = connect::display_name(&name);
+    out.line(format!("Protected: {shown}."))?;
     out.note(format!(
-        "Create a token for it with `bramble token create NAME --function {name}`."
+        "Create a token for it with `bramble token create NAME --function {shown}`."
     ));
-    Ok(())
+    args.wait.until_started(&api, &name, out).await
 }
 
 /// Lets anyone call a function.
@@ -85,7 +89,8 @@ pub(crate) async fn unprotect(args: UnprotectArgs, out: &Out) -> Result<(), Fail
     out.line(format!(
         "Anyone on the network can now call {}.",
         connect::display_name(&name)
-    ))
+    ))?;
+    args.wait.until_started(&api, &name, out).await
 }
 
 async fn annotate(api: &Api, name: &FunctionName, annotations: Value) -> Result<(), Failure> {

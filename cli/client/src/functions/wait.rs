@@ -1,18 +1,29 @@
-//! Waits until a function is ready, showing progress, and reports the reasons if it does not become ready.
+//! Waits until a function's latest version has started, showing progress, and reports the reasons if it does not.
 
 use std::time::Duration;
 
-use api::{FunctionName, leader::sync::Phase, v1};
+use api::{
+    FunctionName, Message,
+    backoff::Backoff,
+    leader::sync::Phase,
+    v1::{self, TrialResult},
+};
+use clap::Args;
+use http::Method;
 use tokio::time::{Instant, sleep};
 
 use super::describe;
 use crate::{
     connection::connect::{self, Api},
     failure::{Exit, Failure},
-    output::out::Out,
+    output::{out::Out, table},
 };
 
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// The pauses between requests. They start short, because a change of code takes only a moment.
+const POLL_INTERVALS: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(300));
+
+/// How long a version may stay untried before the bramble is asked to try it, because the function may be asleep.
+const TRIAL_DELAY: Duration = Duration::from_millis(100);
 
 /// How long a function may appear stuck before the command gives up. Offline nodes can come back, and a replica that
 /// crashed once may start on the next attempt.
@@ -47,9 +58,55 @@ fn package_failure(function: &v1::Function) -> Option<String> {
     ))
 }
 
+/// Whether and how long a command waits for its update of a function.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct WaitFlags {
+    /// Do not wait to see whether an updated function starts
+    #[arg(long)]
+    no_wait: bool,
+
+    /// Maximum time to wait for each function, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    timeout: u32,
+}
+
+impl WaitFlags {
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.into())
+    }
+
+    /// Waits until the latest version has started, unless the user has asked not to.
+    ///
+    /// # Errors
+    /// [`Failure`] with the reason why it cannot start, and the version that serves.
+    pub(crate) async fn until_started(
+        &self,
+        api: &Api,
+        name: &FunctionName,
+        out: &Out,
+    ) -> Result<(), Failure> {
+        if self.no_wait {
+            return Ok(());
+        }
+        until(Goal::Started, api, name, self.timeout(), out).await
+    }
+}
+
+/// What a command waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Goal {
+    /// The latest version has started.
+    Started,
+    /// It has also replaced all other replicas.
+    Ready,
+    /// The desired number of replicas is ready. No version is tried for this, which would wake a function.
+    Scaled,
+}
+
 /// The progress of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
+    Started,
     Ready {
         ready: usize,
     },
@@ -66,7 +123,9 @@ enum Progress {
 /// ready only if it also has the latest source code.
 fn progress(function: &v1::Function) -> Progress {
     let wanted = usize::try_from(function.status.replicas).unwrap_or(usize::MAX);
-    let code = function.source.map(|source| source.version);
+    // Runs that write files raise the version of the code beyond the latest version's number.
+    let latest = function.trial.as_ref().map_or(u64::MAX, |trial| trial.latest);
+    let code = function.source.map(|source| source.version.min(latest));
     let is_new = |placement: &&v1::Placement| placement.version >= function.version;
     let new: Vec<&v1::Placement> = function.placements.iter().filter(is_new).collect();
     let is_ready = |placement: &&&v1::Placement| placement.phase == Phase::Ready && placement.source >= code;
@@ -91,77 +150,171 @@ fn progress(function: &v1::Function) -> Progress {
     }
 }
 
-/// Waits up to `timeout` until the desired number of replicas run the latest version and no others remain.
+/// Returns the progress of `function` towards `goal`. The leader judges the trial, so a single crash or a result of the
+/// previous version is no failure. A leader of the previous release reports no trial.
+fn progress_towards(goal: Goal, function: &v1::Function) -> Progress {
+    let trial = function.trial.as_ref().filter(|_| goal != Goal::Scaled);
+    match trial.map(|trial| trial.result) {
+        Some(TrialResult::Failed) => Progress::Failed,
+        Some(TrialResult::Blocked) => Progress::Stuck,
+        Some(TrialResult::Pending) if package_failure(function).is_some() => Progress::Stuck,
+        Some(TrialResult::Pending) => Progress::Working {
+            ready: 0,
+            wanted: usize::try_from(function.status.replicas)
+                .unwrap_or(usize::MAX)
+                .max(1),
+        },
+        Some(TrialResult::Passed) if goal == Goal::Started => Progress::Started,
+        Some(TrialResult::Passed) | None => progress(function),
+    }
+}
+
+/// Explains why `function` is not ready.
+fn explanation(function: &v1::Function) -> String {
+    let trial = function.trial.as_ref();
+    let reason = trial.and_then(|trial| {
+        let cause = || {
+            let text = format!(
+                "version {} cannot start: {}",
+                trial.latest,
+                trial.cause.as_ref()?.text
+            );
+            Some(Message::from(text).sentence())
+        };
+        trial.note.as_ref().map(|note| note.text.clone()).or_else(cause)
+    });
+    let mut text = reason
+        .map(String::from)
+        .or_else(|| package_failure(function))
+        .unwrap_or_else(|| describe::sentences(function).join(" "));
+    if trial.is_some_and(|trial| trial.result == TrialResult::Failed && trial.serving == trial.latest) {
+        text.push_str(" No earlier version serves instead, so calls fail until you deploy a fix.");
+    }
+    table::plain(&text)
+}
+
+/// Waits up to `timeout` until the latest version has passed its trial, the desired number of replicas run it, and no
+/// others remain.
 ///
 /// # Errors
-/// [`Failure`] with the reasons that the function is not ready.
+/// [`Failure`] with the reasons that the function is not ready, and the version that serves.
 pub(crate) async fn until_ready(
     api: &Api,
     name: &FunctionName,
     timeout: Duration,
     out: &Out,
 ) -> Result<(), Failure> {
-    let started = Instant::now();
-    let mut stuck_since = None;
-    let mut unreachable_since = None;
+    until(Goal::Ready, api, name, timeout, out).await
+}
+
+/// Like [`until_ready`], but leaves a function without replicas asleep.
+pub(crate) async fn until_scaled(
+    api: &Api,
+    name: &FunctionName,
+    timeout: Duration,
+    out: &Out,
+) -> Result<(), Failure> {
+    until(Goal::Scaled, api, name, timeout, out).await
+}
+
+async fn until(
+    goal: Goal,
+    api: &Api,
+    name: &FunctionName,
+    timeout: Duration,
+    out: &Out,
+) -> Result<(), Failure> {
+    let result = poll(goal, api, name, timeout, out).await;
+    out.clear_progress();
+    out.line(result?)
+}
+
+/// Fetches a function from the leader. Another node's copy may still describe the previous version.
+async fn read_current(api: &Api, name: &FunctionName) -> Result<v1::Function, Failure> {
+    let path = describe::path(name);
+    let response = match api.get_response(&path).await {
+        Ok(response) => response,
+        Err(failure) => return Err(api.with_suggestion(failure, name).await),
+    };
+    if response.stale().is_some() {
+        let name = connect::display_name(name);
+        return Err(Failure::new(
+            Exit::Unreachable,
+            format!(
+                "the bramble has no leader, so it cannot tell whether {name} has started. Run `bramble why {name}` later."
+            ),
+        ));
+    }
+    response
+        .json(&format!("{}{path}", api.base()))
+        .map_err(|error| api.failure(error))
+}
+
+/// Returns the line that reports success.
+async fn poll(
+    goal: Goal,
+    api: &Api,
+    name: &FunctionName,
+    timeout: Duration,
+    out: &Out,
+) -> Result<String, Failure> {
+    let (started, shown) = (Instant::now(), connect::display_name(name));
+    let (mut stuck_since, mut unreachable_since) = (None, None);
+    let (mut polls, mut has_asked) = (0, goal == Goal::Scaled);
     loop {
+        if polls > 0 {
+            sleep(POLL_INTERVALS.nth(polls - 1)).await;
+        }
+        polls += 1;
         let now = Instant::now();
         let timed_out = now.duration_since(started) > timeout;
-        let function = match describe::read(api, name).await {
+        let function = match read_current(api, name).await {
             Ok(function) => function,
             Err(failure) if failure.exit == Exit::Unreachable && !timed_out => {
-                let since = *unreachable_since.get_or_insert(now);
-                if now.duration_since(since) > UNREACHABLE_TIMEOUT {
-                    out.clear_progress();
+                if now.duration_since(*unreachable_since.get_or_insert(now)) > UNREACHABLE_TIMEOUT {
                     return Err(failure);
                 }
-                sleep(POLL_INTERVAL).await;
                 continue;
             }
-            Err(failure) => {
-                out.clear_progress();
-                return Err(failure);
-            }
+            Err(failure) => return Err(failure),
         };
         unreachable_since = None;
-        let sentences =
-            package_failure(&function).unwrap_or_else(|| describe::sentences(&function).join(" "));
-        let state = progress(&function);
-        match state {
+        let result = function.trial.as_ref().map(|trial| trial.result);
+        if !has_asked && result == Some(TrialResult::Pending) && started.elapsed() >= TRIAL_DELAY {
+            // If this is refused, the function's status says why. After an election, it has to be sent again.
+            let path = format!("{}/trial", describe::path(name));
+            let response = api
+                .send_bytes(Method::POST, &path, Vec::new(), Duration::ZERO)
+                .await;
+            has_asked = response.is_ok_and(|response| !response.status.is_server_error());
+            polls = if has_asked { 1 } else { polls };
+        }
+        let (sentences, elapsed) = (explanation(&function), started.elapsed().as_secs_f64());
+        match progress_towards(goal, &function) {
+            Progress::Started => return Ok(format!("{shown} has started after {elapsed:.1} s.")),
+            Progress::Ready { ready: 0 } => return Ok(format!("{shown} is scaled to zero.")),
+            Progress::Ready { ready: 1 } => return Ok(format!("{shown} is ready after {elapsed:.1} s.")),
             Progress::Ready { ready } => {
-                out.clear_progress();
-                let elapsed = started.elapsed().as_secs_f64();
-                return out.line(match ready {
-                    0 => format!("{} is scaled to zero.", connect::display_name(name)),
-                    1 => format!("{} is ready after {elapsed:.1} s.", connect::display_name(name)),
-                    n => format!(
-                        "{} is ready with {n} replicas after {elapsed:.1} s.",
-                        connect::display_name(name)
-                    ),
-                });
-            }
-            Progress::Working { ready, wanted } => {
-                stuck_since = None;
-                out.progress(&format!(
-                    "{}: {ready} of {wanted} ready. {sentences}",
-                    connect::display_name(name)
+                return Ok(format!(
+                    "{shown} is ready with {ready} replicas after {elapsed:.1} s."
                 ));
             }
-            Progress::Stuck | Progress::Failed => {
+            Progress::Failed => return Err(Failure::failed(format!("{shown}: {sentences}"))),
+            Progress::Working { ready, wanted } => {
+                stuck_since = None;
+                out.progress(&format!("{shown}: {ready} of {wanted} ready. {sentences}"));
+            }
+            Progress::Stuck => {
                 stuck_since.get_or_insert(now);
-                out.progress(&format!("{}: {sentences}", connect::display_name(name)));
+                out.progress(&format!("{shown}: {sentences}"));
             }
         }
         let given_up = stuck_since.is_some_and(|since: Instant| now.duration_since(since) > STUCK_TIMEOUT);
-        if timed_out || given_up || state == Progress::Failed {
-            out.clear_progress();
+        if timed_out || given_up {
             return Err(Failure::failed(format!(
-                "{} is not ready after {:.0} s. {sentences}",
-                connect::display_name(name),
-                started.elapsed().as_secs_f64()
+                "{shown} is not ready after {elapsed:.0} s. {sentences}"
             )));
         }
-        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -198,6 +351,47 @@ mod tests {
         assert_eq!(progress(&both), Progress::Working { ready: 1, wanted: 1 });
         let new = function(1, &[("ready", 9, None)], false);
         assert_eq!(progress(&new), Progress::Ready { ready: 1 });
+    }
+
+    fn on_trial(result: TrialResult, serving: u64) -> v1::Function {
+        let trial = v1::Trial {
+            latest: 9,
+            serving,
+            result,
+            cause: (result == TrialResult::Failed)
+                .then(|| Message::from("handler.py, line 3: SyntaxError").into()),
+            note: None,
+        };
+        v1::Function {
+            trial: Some(trial),
+            ..function(1, &[("ready", 9, None)], false)
+        }
+    }
+
+    #[test]
+    fn ready_replica_does_not_count_until_its_version_has_passed() {
+        for (result, expected) in [
+            (TrialResult::Pending, Progress::Working { ready: 0, wanted: 1 }),
+            (TrialResult::Blocked, Progress::Stuck),
+            (TrialResult::Failed, Progress::Failed),
+            (TrialResult::Passed, Progress::Ready { ready: 1 }),
+        ] {
+            let function = on_trial(result, 7);
+            assert_eq!(progress_towards(Goal::Ready, &function), expected);
+            assert_eq!(
+                progress_towards(Goal::Scaled, &function),
+                Progress::Ready { ready: 1 }
+            );
+        }
+    }
+
+    #[test]
+    fn failed_first_deployment_is_explained_with_its_cause() {
+        let text = explanation(&on_trial(TrialResult::Failed, 9));
+        assert!(
+            text.contains("start: handler.py, line 3: SyntaxError. No earlier version serves"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -252,7 +446,7 @@ mod tests {
         ] {
             let id = serde_json::json!({"id": format!("replicas.{id}")});
             behind.placements[0].reason =
-                api::Message::from_parts("disk full", serde_json::from_value(id).unwrap());
+                Message::from_parts("disk full", serde_json::from_value(id).unwrap());
             assert_eq!(progress(&behind), expected);
         }
         assert_eq!(

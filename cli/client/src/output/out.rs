@@ -16,6 +16,8 @@ pub(crate) struct Out {
     colour: bool,
     /// Whether standard error is a terminal that can show progress.
     shows_progress: bool,
+    /// Whether lines and notes are discarded.
+    is_muted: bool,
 }
 
 impl Out {
@@ -30,6 +32,18 @@ impl Out {
             terminal,
             colour: terminal && os::enable_escapes(io::stdout()) && !dumb && !no_colour,
             shows_progress: io::stderr().is_terminal() && os::enable_escapes(io::stderr()) && !dumb,
+            is_muted: false,
+        }
+    }
+
+    /// Returns an output that discards lines and notes.
+    pub(crate) fn muted() -> Self {
+        Self {
+            width: None,
+            terminal: false,
+            colour: false,
+            shows_progress: false,
+            is_muted: true,
         }
     }
 
@@ -40,7 +54,10 @@ impl Out {
 
     /// Writes a line.
     pub(crate) fn line(&self, text: impl AsRef<str>) -> Result<(), Failure> {
-        Ok(writeln!(io::stdout().lock(), "{}", text.as_ref())?)
+        if !self.is_muted {
+            writeln!(io::stdout().lock(), "{}", text.as_ref())?;
+        }
+        Ok(())
     }
 
     /// Writes bytes unchanged and flushes them.
@@ -82,8 +99,10 @@ impl Out {
 
     /// Writes a note to standard error.
     pub(crate) fn note(&self, text: impl AsRef<str>) {
-        // A failed write to standard error cannot be reported anywhere.
-        _ = writeln!(io::stderr().lock(), "{}", text.as_ref());
+        if !self.is_muted {
+            // A failed write to standard error cannot be reported anywhere.
+            _ = writeln!(io::stderr().lock(), "{}", text.as_ref());
+        }
     }
 
     /// Replaces the progress line. Does nothing unless standard error is a terminal.

@@ -3,7 +3,9 @@
 
 use std::{
     collections::BTreeMap,
-    fs, io,
+    fs,
+    hash::{Hash as _, Hasher},
+    io,
     path::PathBuf,
     pin::pin,
     time::{Duration, UNIX_EPOCH},
@@ -117,6 +119,20 @@ impl Context {
         let mut files: BTreeMap<_, _> = folder_files.collect();
         files.insert("Dockerfile".to_owned(), Content::Prepared(dockerfile));
         Self { files, arguments }
+    }
+
+    /// Feeds the build arguments and the files' contents to `hasher`, apart from those of Git and of editors.
+    pub(super) fn hash_contents(&self, hasher: &mut impl Hasher) {
+        self.arguments.hash(hasher);
+        for (path, content) in &self.files {
+            if let Content::File(location) = content
+                && !source::is_temporary(path)
+                && !path.split('/').any(|name| name == ".git")
+            {
+                let file = ProjectFile::read(location).ok();
+                (path, file.map(|file| (file.is_executable(), file.content))).hash(hasher);
+            }
+        }
     }
 
     /// Returns the body of the build request for `image`, which is a tar archive.

@@ -80,7 +80,7 @@ fn read(folder: &Path, file: &str) -> Gitignore {
 }
 
 /// Returns the output of a Git command, which is empty if Git is not installed.
-fn git(folder: &Path, arguments: &[&str]) -> String {
+pub(super) fn git(folder: &Path, arguments: &[&str]) -> String {
     let mut git = Command::new("git");
     git.args(["-c", "core.fsmonitor=false"]).args(arguments);
     let output = git.current_dir(folder).output();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{FunctionName, v1::FunctionSource};
 
-use super::{data, folder::Listing, source};
+use super::{folder::Listing, source};
 use crate::{
     connection::connect::Api,
     failure::{Exit, Failure},
@@ -79,7 +79,8 @@ impl Ignored {
         if self.names.is_empty() {
             return Ok(());
         }
-        let (files, withdrawal) = match data::stored(api, name).await {
+        let path = format!("{}/source", describe::path(name));
+        let (files, withdrawal) = match api.get::<FunctionSource>(&path).await {
             Ok(stored) => (self.sent_in(&stored), "delete them in the portal's editor"),
             Err(failure) if failure.exit != Exit::NotFound => return Err(failure),
             // The function exists but has no source code, so it runs the image that these files called for.

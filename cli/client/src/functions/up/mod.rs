@@ -1,56 +1,49 @@
 //! `bramble up`: deploys the functions in a folder, without needing Docker on this computer.
 //!
 //! ```text
+//!   project    reads the stack file
 //!   plan       chooses between source code and an image
 //!   folder     collects a function's files
 //!   shared     collects the files that the stack file adds to every function
 //!   gitignore  finds those that Git ignores
 //!   source     packages the others as source code, which needs no build
 //!   left_out   names those that are not sent, and stops if the function would lose them
-//!   written    leaves out those that only console runs have changed
-//!   data       uploads those that are not source code, such as pictures
 //!   build      sends them to the bramble to build an image
+//!   send       has the bramble check all functions, and then deploys each
+//!   report     prints what has changed
+//!   watch      repeats this after each change
 //! ```
 //!
 //! `conventions` selects how a runtime calls the handler.
 
 pub(crate) mod build;
 mod conventions;
-mod data;
 pub(crate) mod folder;
 mod gitignore;
 mod left_out;
 mod plan;
+mod project;
+mod report;
+mod send;
 mod shared;
 mod source;
-mod written;
+mod watch;
 
 use std::{
-    collections::BTreeMap,
     env,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
-use api::{FunctionName, functions::templates};
 use clap::Args;
 
-use super::{
-    deploy::{self, DeployFlags},
-    deployment::SpecFlags,
-    earlier_files,
-    stack::{self, Selection, Stack, StackFunction},
-    wait,
-};
+use super::{deploy, deployment::SpecFlags};
 use crate::{
-    connection::{
-        connect::{self, Api, Target},
-        logins::LoginFile,
-    },
-    failure::{Exit, Failure},
+    connection::{connect::Target, logins::LoginFile},
+    failure::Failure,
     output::out::Out,
 };
-use plan::{Plan, Project, plan};
+use project::Project;
+use send::Session;
 
 /// Arguments of `up`.
 #[derive(Args, Debug)]
@@ -59,6 +52,8 @@ use plan::{Plan, Project, plan};
   bramble up hello                    the function in the folder hello
   bramble up stack.yaml --filter '*gif*'
   bramble up hello --build            build an image instead of deploying source code
+  bramble up --dry-run                show what would change
+  bramble up --watch                  deploy again after each change
 
 Without a stack file, a folder that contains a Dockerfile, handler.py, handler.js or handler.sh is
 treated as one function.
@@ -86,6 +81,14 @@ pub(crate) struct UpArgs {
     #[arg(long)]
     replace_files: bool,
 
+    /// Check the functions and show what would change, without building or deploying anything
+    #[arg(long, conflicts_with = "watch")]
+    dry_run: bool,
+
+    /// Keep running, and deploy each function again when it changes
+    #[arg(long)]
+    watch: bool,
+
     /// Maximum time to wait for each function, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     timeout: u32,
@@ -99,80 +102,42 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
     // Read the logins before changing directory, because their path may be relative, as it is in CI.
     let logins = LoginFile::for_current_user().read()?;
     let file = enter_project(&args.path)?;
-    let stack = stack::source::read(file.as_deref(), true, out).await?;
-    let gateway = stack
-        .as_ref()
-        .and_then(|stack| stack.gateway().map(str::to_owned));
-    let configuration = stack.as_ref().map(Stack::configuration).unwrap_or_default();
-    let project = Project {
-        file,
-        configuration,
-        is_bare_folder: stack.is_none(),
-    };
-    let functions = match stack {
-        Some(stack) => Selection::new(args.filter.clone(), None)?.select(stack)?,
-        None if args.filter.is_some() => {
-            return Err(Failure::usage(
-                "--filter requires a stack file, but this folder has none",
-            ));
-        }
-        None => BTreeMap::from([function_from_folder(&env::current_dir().unwrap_or_default())?]),
-    };
-    // Read and validate every function before deploying any of them.
+    if args.watch {
+        return watch::watch(file.as_deref(), &args, &logins, out).await;
+    }
+    let project = Project::read(file.as_deref(), &args, out).await?;
+    // Read, check and build every function before deploying any of them.
     let mut plans = Vec::new();
-    for (name, function) in functions {
-        plans.push(plan(&name, function, &project, &args, out)?);
+    for (name, function) in &project.functions {
+        plans.push(plan::plan(name, function.clone(), &project, &args, out)?);
     }
-    let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
-    for Plan {
-        deployment, ignored, ..
-    } in &plans
-    {
-        let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
-        ignored.check_unsent(&api, &name).await?;
-    }
-    for planned in plans {
-        let deployment = &planned.deployment;
-        if planned.selects_conventions {
-            conventions::report_change(&api, deployment, out).await;
+    let api = args
+        .target
+        .connect_with(&logins, project.gateway.as_deref())
+        .await?;
+    let session = Session {
+        api: &api,
+        project: &project,
+        args: &args,
+        out,
+    };
+    let reports = session.check(&plans).await?;
+    let checked = Vec::from_iter(plans.iter().zip(&reports));
+    if args.dry_run {
+        for (plan, report) in checked {
+            session.preview(plan, report).await?;
         }
-        if let Some(context) = &planned.context {
-            context.build(&api, &deployment.image, out).await?;
-        }
-        let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
-        send(&api, &name, planned, args.replace_files, out).await?;
-        wait::until_ready(&api, &name, Duration::from_secs(args.timeout.into()), out).await?;
+        session.report_unlisted().await;
+        return out.line("This was a dry run, so nothing was deployed.");
     }
-    Ok(())
-}
-
-/// Deploys one function with its data files, and reports the files that were skipped or replaced.
-async fn send(
-    api: &Api,
-    name: &FunctionName,
-    mut plan: Plan,
-    replace_files: bool,
-    out: &Out,
-) -> Result<(), Failure> {
-    let earlier = earlier_files::fetch(api, name).await;
-    if let Some(source) = &mut plan.deployment.source {
-        match data::stored(api, name).await {
-            Ok(stored) => {
-                data::report_others(&stored, source, &plan.data, out);
-                if !replace_files {
-                    written::skip(&stored, source, &mut plan.data, out);
-                }
-            }
-            Err(failure) if failure.exit == Exit::NotFound => {}
-            Err(failure) => return Err(failure),
-        }
+    for plan in &plans {
+        session.build(plan).await?;
     }
-    deploy::send(api, &plan.deployment, &DeployFlags::UPDATE, out).await?;
-    let uploaded = data::upload(api, name, plan.data, out).await;
-    if let Ok(before) = &earlier {
-        earlier_files::report_new(api, name, before, out).await;
-    }
-    uploaded
+    let names = Vec::from_iter(checked.iter().map(|(plan, _)| plan.deployment.service.as_str()));
+    let deploy_one = async |index: usize| session.deploy(checked[index].0, checked[index].1).await;
+    let result = deploy::in_order(&names, deploy_one, out).await;
+    session.report_unlisted().await;
+    result
 }
 
 /// Changes to the project folder, since paths in a stack file are relative to it. Returns the name of the
@@ -197,76 +162,4 @@ fn enter_project(path: &Path) -> Result<Option<String>, Failure> {
         env::set_current_dir(folder).map_err(|error| Failure::not_found(format!("{shown}: {error}")))?;
     }
     Ok(file)
-}
-
-/// Derives a function's name and template from a folder without a stack file.
-fn function_from_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
-    let has = |file: &str| folder.join(file).is_file();
-    let by_handler = || {
-        let mut templates = templates::TEMPLATES.iter();
-        templates.find(|template| template.runtime.is_some_and(|runtime| has(runtime.handler())))
-    };
-    let template = if has("Dockerfile") {
-        templates::find("dockerfile")
-    } else {
-        by_handler()
-    };
-    let template = template.ok_or_else(|| {
-        Failure::not_found(format!(
-            "nothing to deploy in {}: found no stack.yaml, Dockerfile, handler.py, handler.js or \
-             handler.sh. Run `bramble new` to create a function",
-            folder.display()
-        ))
-    })?;
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    let name = name.to_lowercase().replace([' ', '_'], "-");
-    FunctionName::new(&name, "").map_err(|error| {
-        Failure::usage(format!(
-            "the function is named after its folder, but {error}. Rename the folder, or create a stack.yaml"
-        ))
-    })?;
-    let function = StackFunction {
-        lang: Some(template.name.to_owned()),
-        handler: Some(".".to_owned()),
-        ..StackFunction::default()
-    };
-    Ok((name, function))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-
-    use super::*;
-
-    #[test]
-    fn name_and_template_are_inferred_from_the_folder() {
-        let root = tempfile::tempdir().unwrap();
-        for (folder, file, expected) in [
-            (
-                "Weather Station",
-                "handler.py",
-                ("weather-station", "python3-http"),
-            ),
-            ("led", "handler.sh", ("led", "shell")),
-            ("site", "Dockerfile", ("site", "dockerfile")),
-        ] {
-            let folder = root.path().join(folder);
-            fs::create_dir(&folder).unwrap();
-            fs::write(folder.join(file), "").unwrap();
-            let (name, function) = function_from_folder(&folder).unwrap();
-            assert_eq!((name.as_str(), function.lang.as_deref().unwrap()), expected);
-        }
-        let empty = function_from_folder(root.path()).unwrap_err();
-        assert!(empty.message.contains("`bramble new`"), "{}", empty.message);
-        let invalid = root.path().join("würfel");
-        fs::create_dir(&invalid).unwrap();
-        fs::write(invalid.join("handler.py"), "").unwrap();
-        let invalid = function_from_folder(&invalid).unwrap_err();
-        assert!(
-            invalid.message.contains("Rename the folder"),
-            "{}",
-            invalid.message
-        );
-    }
 }

@@ -2,18 +2,23 @@
 
 use std::path::Path;
 
-use api::functions::{openfaas::FunctionDeployment, source::Source, stack::Configuration, templates};
+use api::{
+    FunctionName, Message,
+    functions::{openfaas::FunctionDeployment, source::Source, stack::Configuration, templates},
+};
 
 use super::{
     UpArgs,
     build::Context,
     conventions,
-    data::Data,
     folder::{self, Files},
     left_out::{self, Ignored},
-    shared, source,
+    project::Project,
+    shared,
+    source::{self, Data},
 };
 use crate::{
+    connection::connect,
     failure::Failure,
     functions::{
         deploy,
@@ -22,26 +27,34 @@ use crate::{
     output::out::Out,
 };
 
-/// The settings shared by all functions in a stack file.
-#[derive(Debug, Default)]
-pub(super) struct Project {
-    /// The stack file, if the user named one.
-    pub(super) file: Option<String>,
-    pub(super) configuration: Configuration,
-    /// Whether there is no stack file, so that `lang` was guessed from the handler's name.
-    pub(super) is_bare_folder: bool,
-}
-
 /// Everything that is needed to build and deploy one function.
 #[derive(Debug)]
 pub(super) struct Plan {
+    pub(super) name: FunctionName,
     pub(super) deployment: FunctionDeployment,
     /// The build context, if the function needs an image.
     pub(super) context: Option<Context>,
+    /// Why the function cannot be deployed as source code, although its template could.
+    pub(super) image_reason: Option<Message>,
     pub(super) data: Data,
     pub(super) ignored: Ignored,
     /// Whether this command, rather than the user, decided on the function's `handler_template`.
     pub(super) selects_conventions: bool,
+}
+
+impl Plan {
+    /// Returns the plan for a deployment that needs neither a build nor data files.
+    fn new(deployment: FunctionDeployment) -> Result<Self, Failure> {
+        Ok(Self {
+            name: connect::function(&deployment.service, Some(&deployment.namespace))?,
+            deployment,
+            context: None,
+            image_reason: None,
+            data: Data::new(),
+            ignored: Ignored::default(),
+            selects_conventions: false,
+        })
+    }
 }
 
 /// Reads and validates a function, without contacting the bramble.
@@ -55,13 +68,7 @@ pub(super) fn plan(
     let lang = function.lang.clone().unwrap_or_default();
     let lang = lang.split('@').next().unwrap_or_default();
     if lang.is_empty() || function.skip_build == Some(true) {
-        return Ok(Plan {
-            deployment: deploy::from_stack(name, function, &args.spec, out)?,
-            context: None,
-            data: Data::new(),
-            ignored: Ignored::default(),
-            selects_conventions: false,
-        });
+        return Plan::new(deploy::from_stack(name, function, &args.spec, out)?);
     }
     let with_name = |failure: Failure| Failure::new(failure.exit, format!("{name}: {}", failure.message));
     let handler = function.handler.as_deref().ok_or_else(|| {
@@ -104,8 +111,9 @@ pub(super) fn plan(
     let chosen = (!project.is_bare_folder).then_some(lang);
     let reason = match source {
         Some(Ok((source, data))) => {
+            let verb = if args.dry_run { "Would deploy" } else { "Deploying" };
             out.line(format!(
-                "Deploying {name} as source code ({}), without a build.",
+                "{verb} {name} as source code ({}), without a build.",
                 source.runtime
             ))?;
             for note in left_out::notes(&listing) {
@@ -125,17 +133,20 @@ pub(super) fn plan(
             let selects_conventions = conventions::select(&mut deployment, source.runtime, chosen)?;
             deployment.source = Some(source);
             return Ok(Plan {
-                deployment,
-                context: None,
                 data,
                 ignored,
                 selects_conventions,
+                ..Plan::new(deployment)?
             });
         }
         // Fail instead of falling back to an image build, because a build would not fix a typo in the Python
         // requirements.
         Some(Err(reason)) if reason.includes("packages.requirement-invalid") => {
             return Err(with_name(Failure::usage(reason)));
+        }
+        // An editor may have replaced the file a moment ago.
+        Some(Err(reason)) if reason.starts_with(source::UNREADABLE) => {
+            return Err(with_name(Failure::failed(reason)));
         }
         // An image would receive all that Git ignores, just because the handler is among it.
         Some(Err(_)) if listing.git_ignored.iter().any(|path| is_handler(path)) => {
@@ -156,7 +167,7 @@ pub(super) fn plan(
             "{name}: builds on the bramble do not support build_secrets"
         )));
     }
-    if let Some(reason) = reason {
+    if let Some(reason) = &reason {
         out.line(format!("{name} needs an image: {reason}."))?;
     }
     size.map_err(with_name)?;
@@ -168,11 +179,10 @@ pub(super) fn plan(
         None => false,
     };
     Ok(Plan {
-        deployment,
         context: Some(context),
-        data: Data::new(),
-        ignored: Ignored::default(),
+        image_reason: reason,
         selects_conventions,
+        ..Plan::new(deployment)?
     })
 }
 
@@ -235,7 +245,7 @@ fn as_source(
     files: &Files,
     copied: &[String],
     args: &UpArgs,
-) -> Option<Result<(Source, Data), api::Message>> {
+) -> Option<Result<(Source, Data), Message>> {
     // If the user has downloaded the template, do not substitute a built-in template with a different name.
     let is_fetched = stack::source::template(lang).is_some();
     let template = if is_fetched {

@@ -1,6 +1,7 @@
 //! Packages a function's files as source code, which needs no build.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf, is_separator},
 };
@@ -13,11 +14,17 @@ use api::{
 };
 use serde_json::Value;
 
-use super::{data::Data, folder::Files};
+use super::folder::Files;
 use crate::project_file::ProjectFile;
 
+/// The contents of data files, by path.
+pub(super) type Data = BTreeMap<String, Vec<u8>>;
+
+/// The start of the error for a file that cannot be read, which an image would not fix.
+pub(super) const UNREADABLE: &str = "cannot read";
+
 /// Folders that development tools generate inside a function's folder.
-const GENERATED_FOLDERS: [&str; 2] = ["__pycache__", "node_modules"];
+pub(super) const GENERATED_FOLDERS: [&str; 2] = ["__pycache__", "node_modules"];
 
 /// Collects `files` as source code for `runtime`. Binary files, and files that exceed the limits for source code,
 /// become data files.
@@ -31,7 +38,7 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
     };
     let mut others = Vec::new();
     for (name, path) in files.iter().filter(|(name, _)| !omits(name)) {
-        let file = ProjectFile::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
+        let file = ProjectFile::read(path).map_err(|error| format!("{UNREADABLE} {name}: {error}"))?;
         let bytes = file.content;
         // The handler and the requirements are always text, whatever their encoding.
         if name == runtime.handler() || name == REQUIREMENTS_FILE {
@@ -76,16 +83,8 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
 
 /// Adds a file to `source`, unless that would make `source` invalid. Returns whether the file was added.
 fn add_text(source: &mut Source, name: &str, bytes: &[u8]) -> bool {
-    let Some(text) = text::decode_with_bom(bytes).or_else(|| str::from_utf8(bytes).ok().map(str::to_owned))
-    else {
-        return false;
-    };
-    source.files.insert(name.to_owned(), text);
-    let is_valid = source.check().is_ok();
-    if !is_valid {
-        source.files.remove(name);
-    }
-    is_valid
+    let text = text::decode_with_bom(bytes).or_else(|| str::from_utf8(bytes).ok().map(str::to_owned));
+    text.is_some_and(|text| source.add_text(name, text))
 }
 
 /// Whether this file requires an image: the function might use the file, but deploying it as source code would omit it,
@@ -112,7 +111,23 @@ pub(super) fn omits(path: &str) -> bool {
     let mut names = path
         .split(is_separator)
         .filter(|name| !matches!(*name, "." | ".."));
-    names.any(|name| name.starts_with('.') || GENERATED_FOLDERS.contains(&name))
+    names.any(|name| name.starts_with('.') || GENERATED_FOLDERS.contains(&name)) || is_temporary(path)
+}
+
+/// Whether `path` is an editor's backup, lock or swap file.
+pub(super) fn is_temporary(path: &str) -> bool {
+    const ENDINGS: [&str; 8] = [
+        "~",
+        ".swp",
+        ".swo",
+        ".swx",
+        ".crswap",
+        ".kate-swp",
+        "___jb_tmp___",
+        "___jb_old___",
+    ];
+    let name = path.rsplit('/').next().unwrap_or(path);
+    ENDINGS.iter().any(|ending| name.ends_with(ending)) || name.starts_with('#') && name.ends_with('#')
 }
 
 /// Returns the file that lists the function's third-party packages, if there are any.
