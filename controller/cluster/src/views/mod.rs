@@ -7,6 +7,7 @@ mod changes;
 mod deployment;
 mod engine;
 mod health_check;
+mod latest;
 mod map_use;
 mod memory_use;
 pub mod problems;
@@ -49,6 +50,7 @@ use crate::{
 
 pub use about::about;
 pub use deployment::deployment_notes;
+pub use latest::{is_trial_pending, latest_problem};
 pub use memory_use::memory_holders;
 pub use scene::{Audience, Scene};
 pub use source::{earlier_files, source, source_changes, source_version};
