@@ -82,7 +82,7 @@ mod long {
             let sentences = demo.function("env")["sentences"].to_string();
             // The node has no room for both versions, so the update is given up instead of being retried.
             sentences
-                .contains("because the update failed")
+                .contains("serves until the next deployment")
                 .then_some(sentences)
         });
         assert!(

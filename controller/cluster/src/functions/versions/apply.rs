@@ -9,7 +9,8 @@ use crate::{
     Action,
     functions::{
         Function,
-        data::{FileChanges, origins::Origins},
+        data::{FileChanges, check_folders, check_path, origins::Origins},
+        fallback::Stage,
         source::SourceVersion,
     },
     state::{
@@ -58,9 +59,10 @@ impl Change<'_> {
             return Ok(());
         };
         // Deploying a version again gives it another trial, because its cause may have been outside the function.
-        let is_retry = function.active_fallback().is_some()
-            && function.version != self.revision
-            && source_version(Some(function)) == code_before;
+        let has_failed = matches!(function.stage(), Some(Stage::NotReady | Stage::Failed))
+            || replaced.is_some_and(|replaced| replaced.number == function.number() && !replaced.works);
+        let is_retry =
+            has_failed && function.version != self.revision && source_version(Some(function)) == code_before;
         if let Some(current) = source_version(Some(function))
             && let Some(changes) = changes.or_else(|| is_retry.then(FileChanges::default))
         {
@@ -111,12 +113,16 @@ impl Change<'_> {
     }
 }
 
-/// Changes the files of `other` in the way that `new` differs from `old`.
+/// Changes the files of `other` in the way that `new` differs from `old`, unless that would break its code.
 fn copy_changes(old: &SourceVersion, new: &SourceVersion, other: &mut SourceVersion) {
     let paths = [old, new].map(|version| version.source.files.keys().chain(version.data.keys()));
     for path in paths.into_iter().flatten() {
         let (text, data) = (new.source.files.get(path), new.data.get(path));
         if (text, data) == (old.source.files.get(path), old.data.get(path)) {
+            continue;
+        }
+        let names = other.source.files.keys().chain(other.data.keys());
+        if check_path(&other.source, path).is_err() || check_folders(names.chain([path])).is_err() {
             continue;
         }
         other.data.remove(path);

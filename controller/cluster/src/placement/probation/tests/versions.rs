@@ -321,6 +321,16 @@ fn node_gets_the_data_files_of_every_version_that_it_runs() {
 }
 
 #[test]
+fn run_cannot_put_a_folder_in_place_of_a_file_of_the_fallback() {
+    let mut lab = serving();
+    lab.write("log", Some("deployed"), Origin::Edit).run(1);
+    lab.save("broken").write("log", None, Origin::Edit);
+    lab.write("log/today", Some("written"), Origin::Run);
+    let fallback = lab.code_on(pi(1), lab.function().version).fallback.unwrap();
+    assert_eq!(Vec::from_iter(fallback.data.keys()), ["log"]);
+}
+
+#[test]
 fn new_network_rules_keep_the_code_that_works() {
     let mut lab = serving();
     lab.save("broken").run(1).does(AccessAction::ChangeNamespace {
