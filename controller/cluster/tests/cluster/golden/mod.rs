@@ -31,6 +31,7 @@ mod states;
 mod tasks;
 mod triggers;
 mod updates;
+mod versions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
