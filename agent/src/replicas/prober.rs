@@ -191,7 +191,7 @@ impl<E: Engine> Prober<E> {
     /// Returns the replica's last output, or an empty string if the engine does not provide it promptly.
     async fn last_output(&self) -> String {
         let selection = LogSelection {
-            tail: Some(5),
+            tail: Some(last_output::SEARCHED_LINES),
             ..LogSelection::default()
         };
         let read = async {

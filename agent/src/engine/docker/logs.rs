@@ -86,7 +86,7 @@ impl LogReader {
             return String::new();
         }
         let wanted = LogSelection {
-            tail: Some(5),
+            tail: Some(last_output::SEARCHED_LINES),
             ..LogSelection::default()
         };
         let lines: Vec<_> = self.read(id, tag, wanted).map(|line| line.text).collect().await;

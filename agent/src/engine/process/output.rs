@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use crate::{
-    engine::{LogSelection, OutputLine},
+    engine::{LogSelection, OutputLine, last_output::SEARCHED_LINES},
     logs::Writer,
 };
 
@@ -87,7 +87,7 @@ impl Output {
     /// Returns the most recent output, unmodified.
     pub(super) fn tail(&self) -> Vec<u8> {
         let lines = self.0.lock();
-        let last = lines.buffer.iter().rev().take(8).rev();
+        let last = lines.buffer.iter().rev().take(SEARCHED_LINES as usize).rev();
         let mut text: Vec<u8> = last
             .flat_map(|(_, text)| [text.as_bytes(), b"\n"].concat())
             .collect();
