@@ -21,11 +21,11 @@ use crate::{
         process::{ProcessConfig, ProcessEngine, confine},
     },
     files::{
-        RunFileSaver, masks,
+        RunFileSaver, Store, masks,
         packages::{self, Installer},
         sandboxes_beside,
-        secrets::{self, Secrets},
-        sources::{self, SourceCode},
+        secrets::{self, SecretFiles, Secrets},
+        sources::{self, SourceCode, SourceFiles},
     },
     images::{
         ImagePort, Sources, cleaner,
@@ -425,13 +425,12 @@ impl Agent {
         let (node, client, gateway) = (self.config.node, &self.client, &self.gateway);
         let wheels = packages::home(&self.config.state_dir);
         let installer = Installer::new(wheels, sources::home(node), self.bulk.clone(), gateway.clone());
-        let secrets = Secrets::new(
-            secrets::home(node),
-            client.clone(),
-            gateway.clone(),
-            installer.clone(),
-        );
-        let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone(), installer);
+        let (orders, replicas) = (&self.sync_outputs.orders, self.replicas.clone());
+        let store = |home| Store::new(home, client.clone(), gateway.clone());
+        let secrets = SecretFiles::new(store(secrets::home(node)), Arc::new(move || replicas.leaving()));
+        let secrets = Secrets::new(secrets, orders.needed_secrets());
+        let source_code = SourceFiles::new(store(sources::home(node)), installer);
+        let source_code = SourceCode::new(source_code, orders.needed_source_code());
         let scheduler = engine.clone();
         self.runs.set_host(runs::Host {
             gateway: gateway.clone(),
@@ -453,17 +452,10 @@ impl Agent {
         let report = self.reconciler_outputs.report.subscribe();
         let trigger = SyncTrigger::default();
 
-        let orders = &self.sync_outputs.orders;
-        let (leaving, fetched) = (|| self.replicas.leaving(), || trigger.fire());
-        let fetch_secrets = secrets
-            .clone()
-            .follow(orders.needed_secrets(), leaving, fetched, stop.clone());
+        let leaving = || self.replicas.leaving();
+        let fetch_secrets = secrets.clone().follow(leaving);
         let forget_masks = masks::forget_removed(secrets::home(node), gateway.clone());
-        let fetch_source_code =
-            source_code
-                .clone()
-                .follow(orders.needed_source_code(), leaving, fetched, stop.clone());
-        let (sources, delayed) = (source_code.written(), source_code.delayed());
+        let fetch_source_code = source_code.clone().follow(leaving);
         let updater = self.updates.map(|updates| {
             let channels = updates::Channels {
                 order: self.sync_outputs.update_order.subscribe(),
@@ -502,8 +494,6 @@ impl Agent {
         let inputs = channels::Inputs {
             report,
             usage,
-            sources,
-            delayed,
             vitals,
             controller_warning: self.controller_warning,
             name: self.name_status,
@@ -533,9 +523,9 @@ impl Agent {
             stop.run_until_cancelled(shortage),
             stop.run_until_cancelled(Box::pin(renewer)),
             meter,
-            fetch_secrets,
+            stop.run_until_cancelled(fetch_secrets),
             stop.run_until_cancelled(forget_masks),
-            fetch_source_code,
+            stop.run_until_cancelled(fetch_source_code),
             OptionFuture::from(updater),
             health_monitor::run(monitor, vitals_sender, stop.clone()),
             sticks.run(stop.clone()),

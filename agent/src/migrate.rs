@@ -1,8 +1,37 @@
-//! Converts what earlier releases left on a node's card, so that features know only today's shape.
+//! Converts what earlier releases left on a node, so that features know only today's shape.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
 
-use api::encoding::versioned::{Versioned, decode};
+use api::{
+    FunctionName,
+    encoding::versioned::{Versioned, decode},
+};
+
+use crate::folders::{FunctionVersion, entries};
+
+/// Distinguishes the directories of source code and secrets from those of 0.10. After a rollback, 0.10 empties its own of
+/// all folders that it does not know, even if containers have them mounted.
+pub(crate) const HOME_SUFFIX: &str = "-by-version";
+
+/// Returns the folders beside `home` that 0.10 has shared between all versions of a function. Containers that outlive the
+/// update still have them mounted, so they are kept up to date until their function leaves the node.
+pub(crate) fn shared_folders(home: &Path) -> BTreeMap<FunctionName, PathBuf> {
+    let old_home = home.to_str().and_then(|home| home.strip_suffix(HOME_SUFFIX));
+    let folders = old_home.into_iter().flat_map(|home| entries(Path::new(home)));
+    folders
+        .filter_map(|folder| Some((folder.file_name()?.to_str()?.parse().ok()?, folder)))
+        .collect()
+}
+
+/// Whether the shared folder of a function gets the files of `owner`. It follows the oldest version that is `present`,
+/// because all later ones were normally started after the update.
+pub(crate) fn owns_shared_folder(owner: &FunctionVersion, present: &BTreeSet<FunctionVersion>) -> bool {
+    let previous = present.range::<FunctionVersion, _>(..owner).next_back();
+    previous.is_none_or(|previous| previous.function != owner.function)
+}
 
 /// Decodes a file that may lack the envelope, as the first releases' record of the card's speed does.
 pub(crate) fn decode_with_or_without_envelope<T: Versioned>(file: &[u8]) -> Option<T> {
@@ -67,6 +96,17 @@ mod tests {
             Some(Speed { writes: 7 })
         );
         assert_eq!(read(br#"{"v":1,"crc32":1,"body":{"writes":7}}"#), None);
+    }
+
+    #[test]
+    fn shared_folder_follows_the_oldest_version_of_its_function() {
+        let present = ["a.ada@9", "b.ada@5", "b.ada@10"];
+        let present = present.map(|name| FunctionVersion::of_folder(Path::new(name)).unwrap());
+        let all = BTreeSet::from(present.clone());
+        assert_eq!(
+            present.map(|owner| owns_shared_folder(&owner, &all)),
+            [true, true, false]
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! is idle. A simulated minute takes about a second, and results do not depend on the machine's load.
 
 mod hardware;
+mod mounted;
 mod program;
 mod replica;
 mod slots;
@@ -44,6 +45,7 @@ use crate::{
     reserved::Reserved,
     table::PASSWORD,
 };
+pub use mounted::{saved_code, version_folders};
 pub use program::node_config;
 use program::{Log, runtime};
 pub use replica::{Invocation, Received, serve_as_replica};

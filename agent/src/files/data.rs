@@ -1,17 +1,19 @@
 //! Caches the data files of this node's functions in memory. Files with the same hash are stored only once.
 //!
 //! ```text
-//! <memory>/data/<SHA-256>                          never mounted
-//! <memory>/sources/quiz.ada/7/questions.csv        a hard link to it, which only the replicas of `quiz` see
+//! <memory>/data/<SHA-256>                   never mounted
+//! <sources>/quiz.ada@5/7/questions.csv      a hard link to it, which only the replicas of `quiz` see
 //! ```
 //!
-//! The link count shows whether a file is in use, so the cache needs no records and survives a restart of the agent.
+//! The link count shows whether a file is in use, so the cache survives a restart of the agent.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, Permissions},
     io::{self, Write as _},
     os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -24,11 +26,12 @@ use api::{
 use bytes::Bytes;
 use durable::replace;
 use http::Request;
-use tokio::{task::spawn_blocking, time::timeout};
+use parking_lot::Mutex;
+use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 use transport::{Body, Client, Peer};
 
-use super::{sandboxes_beside, sources::is_in_use};
-use crate::{engine::docker::write_through, folders::entries};
+use super::{sandboxes_beside, sources::remove_replaced, store::Target};
+use crate::{engine::docker::write_through, folders::entries, migrate};
 
 /// The memory that all data files on a node may use, in bytes. On a Pi with 1 GB, this is about half of `/run`.
 const BUDGET: u64 = 96 << 20;
@@ -39,15 +42,20 @@ const RESERVE: u64 = 24 << 20;
 /// The time limit for fetching one file.
 pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a function's previous version is kept even if unused, because a job on another node may still send items to
-/// that version.
-const REPLACED_GRACE: Duration = Duration::from_secs(120);
+/// The number of files that may be on their way into memory at once.
+const MAX_DOWNLOADS: usize = 3;
 
-/// The contents of the data files on this node.
+/// The files that orders need. They are kept, and count towards the budget, even before code links to them.
+type Claims = Vec<(Target, DataFiles)>;
+
+/// The contents of the data files on this node. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Cache {
     folder: PathBuf,
     sources: PathBuf,
+    /// Held while files are added or removed.
+    claims: Arc<Mutex<Claims>>,
+    downloads: Arc<Semaphore>,
 }
 
 impl Cache {
@@ -56,6 +64,8 @@ impl Cache {
         Self {
             folder: sources.with_file_name("data"),
             sources: sources.to_owned(),
+            claims: Arc::default(),
+            downloads: Arc::new(Semaphore::new(MAX_DOWNLOADS)),
         }
     }
 
@@ -68,27 +78,32 @@ impl Cache {
         })
     }
 
-    /// Fetches any of the function's `files` that are not cached.
+    /// Fetches any of these `files` that are not cached, and keeps them until `target` is superseded.
     pub(super) async fn fill(
         &self,
         bulk: &Client,
         leader: Option<Peer>,
-        function: &FunctionName,
+        target: &Target,
         files: &DataFiles,
     ) -> Result<(), Message> {
-        if self.missing_bytes(files) > 0 {
-            let (cache, wanted) = (self.clone(), files.clone());
-            if !spawn_blocking(move || cache.make_space(&wanted, BUDGET))
-                .await
-                .unwrap_or(false)
-            {
-                return Err(message!(
-                    "files.no-room",
-                    "this Pi has too little memory left for data files; delete large files or unused functions"
-                ));
-            }
+        if files.is_empty() {
+            return Ok(());
         }
+        let (cache, owner, wanted) = (self.clone(), target.clone(), files.clone());
+        let fits = spawn_blocking(move || cache.claim(&owner, &wanted, BUDGET)).await;
+        if !fits.unwrap_or(false) {
+            return Err(message!(
+                "files.no-room",
+                "this Pi has too little memory left for data files; delete large files or unused functions"
+            ));
+        }
+        let function = &target.owner.function;
         for (name, file) in files {
+            if self.path(file).exists() {
+                continue;
+            }
+            let _turn = self.downloads.acquire().await;
+            // Another function may have the same file.
             if self.path(file).exists() {
                 continue;
             }
@@ -109,9 +124,14 @@ impl Cache {
         Ok(())
     }
 
-    fn insert(&self, file: &DataFile, contents: &[u8]) -> io::Result<()> {
+    pub(super) fn insert(&self, file: &DataFile, contents: &[u8]) -> io::Result<()> {
         if DataFile::of(contents) != *file {
             return Err(io::ErrorKind::InvalidData.into());
+        }
+        let _claims = self.claims.lock();
+        // Replacing a file would detach it from its links.
+        if self.path(file).exists() {
+            return Ok(());
         }
         self.create()?;
         replace(&self.path(file), 0o444, |output| {
@@ -127,67 +147,57 @@ impl Cache {
             .create(&self.folder)
     }
 
-    fn missing_bytes(&self, files: &DataFiles) -> u64 {
-        files
-            .values()
-            .filter(|file| !self.path(file).exists())
-            .map(|file| file.bytes)
-            .sum()
+    /// Removes the cached files that no code links to and no order needs.
+    pub(super) fn prune(&self) {
+        let mut claims = self.claims.lock();
+        claims.retain(|(target, _)| !target.superseded.is_cancelled());
+        self.sweep(&claims);
     }
 
-    /// Removes the cached files that no source code version links to, unless they are `wanted`. Returns the total size
-    /// of the remaining files.
-    pub(super) fn sweep(&self, wanted: &DataFiles) -> u64 {
+    /// Like [`Self::prune`]. Returns the size of the remaining files, and of the claimed ones that have yet to arrive.
+    fn sweep(&self, claims: &Claims) -> (u64, u64) {
+        let claimed = claims.iter().flat_map(|(_, files)| files.values());
+        let mut missing: BTreeMap<_, _> = claimed.map(|file| (self.path(file), file.bytes)).collect();
         let mut used = 0;
         for path in entries(&self.folder) {
             let Ok(found) = fs::metadata(&path) else { continue };
-            let is_needed = found.nlink() > 1 || wanted.values().any(|file| self.path(file) == path);
-            if is_needed || fs::remove_file(&path).is_err() {
+            if missing.remove(&path).is_some() || found.nlink() > 1 || fs::remove_file(&path).is_err() {
                 used += found.len();
             }
         }
-        used
+        (used, missing.into_values().sum())
     }
 
-    /// Returns whether the `wanted` files fit in `budget`. If necessary, first removes replaced versions that are
-    /// unused and past their grace period.
-    fn make_space(&self, wanted: &DataFiles, budget: u64) -> bool {
-        let needed = self.missing_bytes(wanted);
+    /// Claims `files` for `target` if they fit in `budget`. If necessary, first removes replaced code that is unused.
+    pub(super) fn claim(&self, target: &Target, files: &DataFiles, budget: u64) -> bool {
+        let mut claims = self.claims.lock();
+        claims.retain(|(other, claimed)| {
+            let is_repeated = other.owner == target.owner && claimed == files;
+            !other.superseded.is_cancelled() && !is_repeated
+        });
+        claims.push((target.clone(), files.clone()));
         let fits = || {
-            self.sweep(wanted) + needed <= budget
+            let (used, needed) = self.sweep(&claims);
+            used + needed <= budget
                 && self.create().is_ok()
                 && disk_space::Space::at(&self.folder).is_ok_and(|space| space.fits(needed, RESERVE))
         };
-        if fits() {
+        if files.values().all(|file| self.path(file).exists()) || fits() {
             return true;
         }
-        for function in entries(&self.sources) {
+        let shared = migrate::shared_folders(&self.sources).into_values();
+        for folder in entries(&self.sources).into_iter().chain(shared) {
             // A failure only means that less memory is freed.
-            _ = write_through(&sandboxes_beside(&self.sources), &function, || {
-                remove_replaced(&function)
+            _ = write_through(&sandboxes_beside(&self.sources), &folder, || {
+                remove_replaced(&folder)
             });
         }
-        fits()
+        let has_room = fits();
+        if !has_room {
+            claims.pop();
+        }
+        has_room
     }
-}
-
-fn remove_replaced(function: &Path) -> io::Result<()> {
-    let pointer = function.join("current");
-    let is_recent = fs::metadata(&pointer)?
-        .modified()?
-        .elapsed()
-        .is_ok_and(|age| age < REPLACED_GRACE);
-    let current = function.join(fs::read_to_string(pointer)?);
-    let mut replaced = entries(function);
-    replaced.retain(|path| path.is_dir() && *path != current);
-    replaced.sort_by_key(|path| path.file_name()?.to_str()?.parse::<u64>().ok());
-    if is_recent {
-        replaced.pop();
-    }
-    replaced
-        .iter()
-        .filter(|path| !is_in_use(path))
-        .try_for_each(fs::remove_dir_all)
 }
 
 pub(crate) async fn download(
@@ -199,58 +209,4 @@ pub(crate) async fn download(
     let request = Request::get(format!("{DATA_PREFIX}{function}/{}", file.sha256));
     let request = request.body(Body::empty()).ok()?;
     Some(bulk.fetch(leader?, request, MAX_DATA_BYTES).await?.into_body())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::SystemTime;
-
-    use api::functions::source::{Runtime, Source, SourceResponse};
-
-    use super::*;
-    use crate::files::{Kind as _, sources::SourceFiles};
-
-    #[test]
-    fn data_files_in_use_or_recently_replaced_are_not_evicted() {
-        let memory = tempfile::tempdir().unwrap();
-        let cache = Cache::beside(&memory.path().join("sources"));
-        let quiz = cache.sources.join("quiz.ada");
-        fs::create_dir_all(&quiz).unwrap();
-        let files = |contents: &[u8]| DataFiles::from([("my data/größe".to_owned(), DataFile::of(contents))]);
-        for (version, contents) in [(0, b"old"), (1, b"one"), (2, b"two")] {
-            cache.insert(&DataFile::of(contents), contents).unwrap();
-            let source = Source {
-                runtime: Runtime::Python,
-                files: [("handler.py".to_owned(), String::new())].into(),
-            };
-            let response = SourceResponse {
-                version,
-                source,
-                packages: None,
-                data: files(contents),
-                fallback: None,
-                is_rejected: false,
-            };
-            SourceFiles::write(&quiz, &response).unwrap();
-        }
-        assert!(cache.insert(&DataFile::of(b"new"), b"bad").is_err());
-        assert!(!cache.make_space(&files(b"new"), 6));
-        assert!(!quiz.join("0").exists());
-        assert_eq!(fs::read(quiz.join("1/my data/größe")).unwrap(), b"one");
-
-        let pointer = fs::File::open(quiz.join("current")).unwrap();
-        pointer
-            .set_modified(SystemTime::now() - 2 * REPLACED_GRACE)
-            .unwrap();
-        let handler = fs::File::open(quiz.join("1/handler.py")).unwrap();
-        handler.lock_shared().unwrap();
-        assert!(!cache.make_space(&files(b"new"), 6));
-        handler.unlock().unwrap();
-        assert!(cache.make_space(&files(b"new"), 6));
-        assert!(!cache.make_space(&files(b"new"), 5));
-        assert_eq!(fs::read(quiz.join("2/my data/größe")).unwrap(), b"two");
-
-        fs::remove_dir_all(quiz).unwrap();
-        assert_eq!(cache.sweep(&DataFiles::new()), 0);
-    }
 }

@@ -12,7 +12,10 @@ use std::{
 use api::{FunctionName, functions::secrets::SecretBytes};
 use gateway::{Gateway, Mask, Masks};
 
-use crate::engine::publish_file;
+use crate::{
+    engine::publish_file,
+    folders::{FunctionVersion, entries},
+};
 
 /// The size of the earlier values that are kept in addition to those that have just been replaced.
 const EARLIER_BYTES: usize = 16 << 10;
@@ -87,7 +90,10 @@ pub(crate) async fn forget_removed(secrets_home: PathBuf, gateway: Gateway) {
         for function in gateway.masks().functions() {
             let name = function.to_string();
             let is_removed = routes.leader.is_some() && !routes.functions.contains_key(&function);
-            if is_removed && !secrets_home.join(&name).exists() {
+            let is_own = |folder: &PathBuf| {
+                FunctionVersion::of_folder(folder).is_some_and(|owner| owner.function == function)
+            };
+            if is_removed && !entries(&secrets_home).iter().any(is_own) {
                 gateway.masks().set(&function, None);
                 _ = fs::remove_file(directory(&secrets_home).join(name));
             }

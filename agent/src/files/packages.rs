@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! <state>/packages/<SHA-256>-3.13/…              one wheel; every replica finds it below /home/app/packages
-//! <sources>/hello.openfaas-fn/7/.packages        the folders that this version of the code imports from
+//! <sources>/hello.openfaas-fn@5/7/.packages      the folders that this version of the code imports from
 //! ```
 //!
 //! A new version of the code is written only when all its wheels are installed, so the previous version runs until

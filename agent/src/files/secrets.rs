@@ -1,49 +1,66 @@
 //! Provides local functions with their secrets.
 //!
 //! ```text
-//! <home>/env.openfaas-fn/api-key   every replica of `env` here finds it as /var/openfaas/secrets/api-key
+//! <home>/env.openfaas-fn@5/api-key   the replicas of version 5 of `env` find it as /var/openfaas/secrets/api-key
 //! ```
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use api::{
-    FunctionName, Message, NodeId,
-    functions::secrets::{
-        MAX_SECRET_BYTES, SECRETS_PATH, SecretBytes, SecretsRequest, SecretsResponse, check_name,
-    },
+    Message, NodeId,
+    functions::secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsRequest, SecretsResponse, check_name},
     leader::sync::DesiredReplica,
     message,
 };
 
-use crate::{
-    engine::{EngineError, publish_file},
-    files::{FunctionFiles, Kind, Needed, in_memory},
+use super::{
+    FunctionFiles, Needed, Store,
+    follow::{Kind, Shortfall},
+    in_memory, masks,
+    store::Target,
 };
+use crate::{
+    engine::{EngineError, Progress, publish_file},
+    folders::{FunctionVersion, entries},
+};
+
+/// Large enough for several secrets of the maximum size, encoded as two hex digits per byte.
+const MAX_RESPONSE_BYTES: usize = 16 * MAX_SECRET_BYTES;
 
 /// The version of a secret that a replica names, but that no longer exists. The replica keeps the value that it has.
 const REMOVED: u64 = 0;
 
+/// The version of each secret, by name.
+type Versions = BTreeMap<String, u64>;
+
+/// Returns the versions whose replicas are still shutting down, or `None` if that is unknown.
+type Leaving = dyn Fn() -> Option<BTreeSet<FunctionVersion>> + Send + Sync;
+
 /// Secrets as files.
-#[derive(Debug)]
-pub(crate) struct SecretFiles;
+#[derive(Clone)]
+pub(crate) struct SecretFiles {
+    store: Store,
+    leaving: Arc<Leaving>,
+}
 
 /// The secrets of this node.
 pub(crate) type Secrets = FunctionFiles<SecretFiles>;
 
 /// Returns the directory that holds the secrets of the functions on `node`.
 pub fn home(node: NodeId) -> PathBuf {
-    in_memory(node).join("secrets")
+    in_memory(node, "secrets")
 }
 
 /// Returns the secrets that the desired replicas use.
 pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> Needed<SecretFiles> {
     let mut wanted = Needed::<SecretFiles>::new();
     for replica in desired.filter(|replica| !replica.spec.secrets.is_empty()) {
-        let versions = wanted.entry(replica.spec.name.clone()).or_default();
+        let versions = wanted.entry(FunctionVersion::of(replica)).or_default();
         for name in &replica.spec.secrets {
             let newest = versions.entry(name.clone()).or_default();
             *newest = (*newest).max(replica.secrets.get(name).copied().unwrap_or(REMOVED));
@@ -57,7 +74,11 @@ impl Secrets {
     ///
     /// # Errors
     /// Fails if a secret was removed or is currently unavailable.
-    pub(crate) async fn ensure(&self, desired: &DesiredReplica) -> Result<(), EngineError> {
+    pub(crate) async fn ensure(
+        &self,
+        desired: &DesiredReplica,
+        progress: &Progress,
+    ) -> Result<(), EngineError> {
         if desired.spec.secrets.is_empty() {
             return Ok(());
         }
@@ -73,138 +94,192 @@ impl Secrets {
                 name = gone
             )));
         }
-        self.fetch(&desired.spec.name, &desired.secrets).await
+        self.wait_for(&FunctionVersion::of(desired), progress).await
+    }
+}
+
+impl SecretFiles {
+    pub(crate) fn new(store: Store, leaving: Arc<Leaving>) -> Self {
+        Self { store, leaving }
     }
 }
 
 impl Kind for SecretFiles {
     const NAME: &'static str = "secrets";
-    const PATH: &'static str = SECRETS_PATH;
-    /// Large enough for several secrets of the maximum size, encoded as two hex digits per byte.
-    const MAX_RESPONSE_BYTES: usize = 16 * MAX_SECRET_BYTES;
-    /// The version of each secret, by name.
-    type Versions = BTreeMap<String, u64>;
-    type Request = SecretsRequest;
-    type Response = SecretsResponse;
+    type Order = Versions;
 
-    fn request(function: FunctionName) -> SecretsRequest {
-        SecretsRequest { function }
+    fn store(&self) -> &Store {
+        &self.store
     }
 
-    fn versions(response: &SecretsResponse) -> Self::Versions {
-        let secrets = response.secrets.iter();
-        secrets
-            .map(|(name, secret)| (name.clone(), secret.version))
-            .collect()
+    async fn update(&self, target: &Target, wanted: &Versions) -> Result<(), Shortfall> {
+        let request = SecretsRequest {
+            function: target.owner.function.clone(),
+        };
+        let response = self
+            .store
+            .download(SECRETS_PATH, &request, MAX_RESPONSE_BYTES)
+            .await;
+        let response: SecretsResponse = response.ok_or_else(|| {
+            Shortfall::Fails(message!(
+                "replicas.secrets-unavailable",
+                "its secrets cannot be fetched because no controller is responding; retrying"
+            ))
+        })?;
+        let missing = missing(wanted, &response);
+        // A fallback restarts without the secrets that its update has withdrawn. Its old replicas may still need them.
+        let keeps_surplus = (self.leaving)().is_none_or(|leaving| leaving.contains(&target.owner));
+        let (store, names) = (self.store.clone(), wanted.clone());
+        let written = self.store.write(target, move |directory, _| {
+            let values = response.secrets.values().map(|secret| secret.value.clone());
+            masks::add(
+                &store.home,
+                store.gateway.masks(),
+                &request.function,
+                values.collect(),
+            )?;
+            write(directory, &names, &response, keeps_surplus)
+        });
+        written.await.map_err(|error| {
+            let what = message!(
+                "replicas.secrets-unwritable",
+                "failed to store secrets in {path}",
+                path = self.store.home.display()
+            );
+            Shortfall::Fails(Message::join(": ", [what, error.to_string().into()]))
+        })?;
+        match missing {
+            Some(reason) => Err(Shortfall::Fails(reason)),
+            None if surplus(&target.owner.folder(&self.store.home), wanted).is_empty() => Ok(()),
+            None => Err(Shortfall::Tolerable),
+        }
     }
+}
 
-    fn secrets(response: &SecretsResponse) -> Option<Vec<SecretBytes>> {
-        Some(
-            response
-                .secrets
-                .values()
-                .map(|secret| secret.value.clone())
-                .collect(),
-        )
-    }
+/// Returns the reason to show if `response` lacks a secret or has an outdated one.
+fn missing(wanted: &Versions, response: &SecretsResponse) -> Option<Message> {
+    let present = |name: &String| {
+        response
+            .secrets
+            .get(name)
+            .map_or(REMOVED, |secret| secret.version)
+    };
+    let (name, _) = wanted.iter().find(|(name, version)| present(name) < **version)?;
+    Some(message!(
+        "replicas.secret-pending",
+        "the secret {name} has not reached this Pi yet; retrying",
+        name
+    ))
+}
 
-    fn unavailable() -> Message {
-        message!(
-            "replicas.secrets-unavailable",
-            "its secrets cannot be fetched because no controller is responding; retrying"
-        )
-    }
-
-    fn unwritable(path: &Path) -> Message {
-        message!(
-            "replicas.secrets-unwritable",
-            "failed to store secrets in {path}",
-            path = path.display()
-        )
-    }
-
-    fn missing(wanted: &Self::Versions, present: &Self::Versions) -> Option<Message> {
-        let is_missing =
-            |(name, version): &(&String, &u64)| present.get(*name).unwrap_or(&REMOVED) < *version;
-        let missing = wanted.iter().find(is_missing);
-        missing.map(|(name, _)| {
-            message!(
-                "replicas.secret-pending",
-                "the secret {name} has not reached this Pi yet; retrying",
-                name
-            )
-        })
-    }
-
-    fn has_surplus(wanted: &Self::Versions, present: &Self::Versions) -> bool {
-        present.keys().any(|name| !wanted.contains_key(name))
-    }
-
-    /// Replaces each file atomically.
-    fn write(directory: &Path, response: &SecretsResponse) -> io::Result<()> {
-        let secrets = &response.secrets;
-        for (name, secret) in secrets {
+/// Replaces each `wanted` file atomically. The `response` also has the secrets of the function's other versions.
+fn write(
+    directory: &Path,
+    wanted: &Versions,
+    response: &SecretsResponse,
+    keeps_surplus: bool,
+) -> io::Result<()> {
+    for (name, secret) in &response.secrets {
+        if wanted.contains_key(name) {
             check_name(name).map_err(io::Error::other)?;
             publish_file(&directory.join(name), &secret.value.0)?;
         }
-        for entry in fs::read_dir(directory)? {
-            let entry = entry?;
-            let name = entry.file_name();
-            if !name.to_str().is_some_and(|name| secrets.contains_key(name)) {
-                fs::remove_file(entry.path())?;
-            }
-        }
-        Ok(())
     }
+    if keeps_surplus {
+        return Ok(());
+    }
+    surplus(directory, wanted).iter().try_for_each(fs::remove_file)
+}
+
+/// Returns the files in `directory` that are not `wanted`.
+fn surplus(directory: &Path, wanted: &Versions) -> Vec<PathBuf> {
+    let mut files = entries(directory);
+    files.retain(|file| !wanted.keys().any(|name| file.ends_with(name)));
+    files
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
-    use std::os::unix::fs::MetadataExt;
-
-    use api::functions::secrets::DecryptedSecret;
+    use api::functions::secrets::{DecryptedSecret, SecretBytes};
 
     use super::*;
 
-    fn write(directory: &Path, pairs: &[(&str, &str)]) -> io::Result<()> {
+    fn response(pairs: &[(&str, &str)]) -> SecretsResponse {
         let secret = |(name, value): &(&str, &str)| {
             let value = SecretBytes(value.as_bytes().to_vec());
-            ((*name).to_owned(), DecryptedSecret { version: 1, value })
+            ((*name).to_owned(), DecryptedSecret { version: 7, value })
         };
         let secrets = pairs.iter().map(secret).collect();
-        SecretFiles::write(directory, &SecretsResponse { secrets })
+        SecretsResponse { secrets }
+    }
+
+    fn names(names: &[&str]) -> Versions {
+        names.iter().map(|name| ((*name).to_owned(), 7)).collect()
     }
 
     #[test]
     fn secrets_are_updated_without_replacing_the_mounted_directory() {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
-        write(directory, &[("a", "1"), ("b", "2")]).unwrap();
+        write(
+            directory,
+            &names(&["a", "b"]),
+            &response(&[("a", "1"), ("b", "2")]),
+            false,
+        )
+        .unwrap();
         let inode = fs::metadata(directory).unwrap().ino();
-        write(directory, &[("a", "other")]).unwrap();
+        for (keeps_surplus, files) in [(true, 2), (false, 1)] {
+            write(
+                directory,
+                &names(&["a"]),
+                &response(&[("a", "other")]),
+                keeps_surplus,
+            )
+            .unwrap();
+            assert_eq!(entries(directory).len(), files);
+        }
         assert_eq!(fs::metadata(directory).unwrap().ino(), inode);
         assert_eq!(fs::read_to_string(directory.join("a")).unwrap(), "other");
-        assert_eq!(fs::read_dir(directory).unwrap().count(), 1);
         // A function can read its own secrets as any user, even if the node's umask denies other users all access.
         let mode = fs::metadata(directory.join("a")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o444);
     }
 
     #[test]
+    fn version_neither_sees_the_secrets_of_its_update_nor_loses_its_own() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
+        for granted in [response(&[("old", "1"), ("new", "2")]), response(&[("new", "2")])] {
+            write(directory, &names(&["old"]), &granted, false).unwrap();
+            assert_eq!(entries(directory), [directory.join("old")]);
+        }
+    }
+
+    #[test]
     fn path_traversal_in_a_secret_name_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(write(directory.path(), &[("../../evil", "1")]).is_err());
+        let evil = "../../evil";
+        assert!(
+            write(
+                directory.path(),
+                &names(&[evil]),
+                &response(&[(evil, "1")]),
+                false
+            )
+            .is_err()
+        );
     }
 
     #[test]
     fn secret_counts_as_missing_until_the_wanted_version_arrives() {
-        let versions = |version| BTreeMap::from([("api-key".to_owned(), version)]);
-        let missing = |present| SecretFiles::missing(&versions(7), &present);
+        let wanted = |version| Versions::from([("api-key".to_owned(), version)]);
+        let sent = response(&[("api-key", "1")]);
         let reason = Some("the secret api-key has not reached this Pi yet; retrying");
-        assert_eq!(missing(BTreeMap::new()).as_deref(), reason);
-        assert_eq!(missing(versions(6)).as_deref(), reason);
-        assert_eq!(missing(versions(8)), None);
+        assert_eq!(missing(&wanted(7), &response(&[])).as_deref(), reason);
+        assert_eq!(missing(&wanted(8), &sent).as_deref(), reason);
+        assert_eq!(missing(&wanted(6), &sent), None);
     }
 }

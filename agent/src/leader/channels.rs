@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, Message, NodeVitals, ReplicaId,
+    NodeVitals, ReplicaId,
     leader::sync::ReplicaUsage,
     names::NameReport,
     nodes::{join::BrambleId, power::PowerAction, sensors::Warning},
@@ -24,15 +24,10 @@ use crate::{
 /// The state that this node reports to the leader.
 #[derive(Debug)]
 pub(crate) struct Inputs {
-    /// The version of each function's source code that this agent has written.
-    pub(crate) sources: watch::Receiver<BTreeMap<FunctionName, u64>>,
     /// The state of the replicas, written by the reconciler. An urgent change triggers a new sync request.
     pub(crate) report: watch::Receiver<Report>,
     /// Written by the usage meter.
     pub(crate) usage: watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>,
-    /// For each function whose latest code is waiting for packages or data files, the reason to show. Written by the
-    /// task that fetches source code.
-    pub(crate) delayed: watch::Receiver<BTreeMap<FunctionName, Message>>,
     /// Written by the health monitor.
     pub(crate) vitals: watch::Receiver<NodeVitals>,
     /// Written by the supervisor of this node's controller.

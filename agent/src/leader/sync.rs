@@ -11,7 +11,7 @@ use api::{
     encoding::versioned,
     functions::images::Holdings,
     leader::{
-        sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncRequest, SyncResponse},
+        sync::{BRIEF_WAIT, Orders, SILENCE, SYNC_PATH, SyncRequest, SyncResponse},
         totals::Totals,
     },
     nodes::sensors::{Severity, Warning},
@@ -29,7 +29,7 @@ use transport::{Body, Client, Peer, REMOVED, read_body};
 use crate::{
     bounded,
     config::{AgentConfig, EngineConfig},
-    files::{packages, sources},
+    files::packages,
     images::listing::ImageList,
     leader::{
         channels::{Inputs, NameStatus, Outputs},
@@ -382,17 +382,12 @@ impl SyncLoop {
         let usage = self.inputs.usage.borrow();
         for (id, replica) in report.replicas.iter_mut().flatten() {
             replica.usage = usage.get(id).copied();
-            let written = self.inputs.sources.borrow().get(&replica.function).copied();
-            replica.source = written.or_else(|| sources::current(self.config.node, &replica.function));
-            // If new source code is delayed, report why. The replica keeps serving the previous code, so its phase is
-            // still `Ready`.
-            let delay = self.inputs.delayed.borrow().get(&replica.function).cloned();
-            if let Some(reason) = delay.filter(|_| replica.phase == Phase::Ready) {
-                replica.reason = bounded::message(reason);
-            }
             // A reason can quote the replica's last output.
             if let Some(mask) = self.members.gateway().masks().get(&replica.function) {
                 replica.reason = mask.message(std::mem::take(&mut replica.reason));
+                if let Some(error) = replica.tried.as_mut().and_then(|tried| tried.error.as_mut()) {
+                    error.text = mask.message(std::mem::take(&mut error.text));
+                }
             }
         }
         let update = self.inputs.update.borrow().clone();

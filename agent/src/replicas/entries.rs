@@ -117,7 +117,10 @@ impl TrackedReplica {
     pub(super) fn need(&self) -> Need {
         if self.actual.in_flight > 0 || self.runs.claims > 0 || self.demand.expects_call {
             Need::Call
-        } else if self.must_prove_itself() || self.profile.is_image && self.history.is_unproven() {
+        } else if self.must_prove_itself()
+            || self.must_try_code()
+            || self.profile.is_image && self.history.is_unproven()
+        {
             Need::Trial
         } else {
             Need::Nothing
@@ -174,7 +177,7 @@ impl TrackedReplica {
             depth: self.demand.activity.depth,
             is_calling: self.demand.activity.is_calling,
             is_superseded: profile.has_successor || self.claim == Claim::Leaving,
-            has_failed: self.history.has_failed(),
+            has_failed: self.history.has_failed() || self.trial.failure().is_some(),
             is_fetching: self.state().progress().is_some_and(|text| !text.is_empty()),
             can_freeze: self.history.is_ready() && !self.cannot_freeze,
             is_outdated: self.awaits_renewal() && self.can_step(now),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, Generation, Memory, ReplicaId,
+    Generation, Memory, ReplicaId,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
     memory::{EngineHealth, MemoryReport},
     nodes::sensors::Warning,
@@ -29,6 +29,7 @@ use crate::{
         secrets::{self, SecretFiles},
         sources::{self, SourceFiles},
     },
+    folders::FunctionVersion,
     images::listing::ImageList,
     publish::publish,
 };
@@ -54,8 +55,9 @@ impl Report {
     /// residence is not urgent.
     pub(crate) fn has_urgent_changes(&self, sent: &Self) -> bool {
         let is_same = |((id, new), (sent_id, old)): ((_, &ReplicaReport), (_, &ReplicaReport))| {
-            id == sent_id
-                && (new == old || [new.phase, old.phase] == [Phase::Ready; 2] && new.restarts == old.restarts)
+            let has_same_code = new.tried == old.tried && (new.source == old.source || old.source.is_none());
+            let stays_ready = [new.phase, old.phase] == [Phase::Ready; 2] && new.restarts == old.restarts;
+            id == sent_id && (new == old || stays_ready && has_same_code)
         };
         let has_same_replicas = match (&self.replicas, &sent.replicas) {
             (Some(new), Some(old)) => new.len() == old.len() && new.iter().zip(old).all(is_same),
@@ -94,7 +96,7 @@ impl SharedReplicas {
     }
 
     /// See [`Replicas::leaving`].
-    pub(crate) fn leaving(&self) -> Option<BTreeSet<FunctionName>> {
+    pub(crate) fn leaving(&self) -> Option<BTreeSet<FunctionVersion>> {
         self.lock().leaving()
     }
 
@@ -164,11 +166,12 @@ impl OrderSink {
     ) -> Result<(), OlderGeneration> {
         let secrets = secrets::wanted(desired.values());
         let source_code = sources::wanted(desired.values());
-        self.replicas
-            .lock()
-            .order(generation, desired, self.replicas.now())?;
+        // The lock keeps a replica from starting on the files of the previous orders.
+        let mut replicas = self.replicas.lock();
+        replicas.order(generation, desired, self.replicas.now())?;
         publish(&self.secrets, Some(secrets));
         publish(&self.source_code, Some(source_code));
+        drop(replicas);
         self.replicas.wake_reconciler();
         Ok(())
     }

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! In each pass, `entries` describes the replicas to [`crate::memory`], `steps` follows its plan, and `transitions`
-//! records the new states.
+//! records the new states. `trial` decides when a replica tries its source code.
 //!
 //! Nothing is written to disk. A restarted agent lists the engine's replicas and gets its orders from the leader.
 
@@ -36,6 +36,8 @@ mod steps;
 mod tests;
 mod tracked;
 mod transitions;
+mod trial;
+mod trial_requests;
 pub(crate) mod usage;
 
 use std::{
@@ -45,7 +47,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, Generation, Memory, Message, ReplicaId,
+    Generation, Memory, Message, ReplicaId,
     functions::spec::Probe,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
     memory::{EngineHealth, Residence, Wait},
@@ -56,6 +58,8 @@ use api::{
 use crate::{
     bounded,
     engine::{ObservedReplica, SandboxStock, egress},
+    files::sources::CodeByVersion,
+    folders::FunctionVersion,
     memory::{Claim, Plan, kills::Recovery},
     replicas::plan::{DesiredSet, Now, Step},
 };
@@ -111,6 +115,7 @@ pub struct Replicas {
     min_generation: Generation,
     tracked: BTreeMap<ReplicaId, TrackedReplica>,
     has_listing: bool,
+    code: CodeByVersion,
     /// The leader's latest scheduling hints, as received.
     advice: Advice,
     /// The peaks that this node has measured for each program that it should run.
@@ -184,6 +189,7 @@ impl Replicas {
         }
         self.wanted = Some(DesiredSet { generation, replicas });
         self.share_peaks();
+        self.share_code();
         self.mark_unwanted(now);
         self.tracked.values_mut().for_each(|tracked| tracked.advance(now));
         Ok(())
@@ -242,6 +248,9 @@ impl Replicas {
             if !changed.contains(replica) {
                 tracked.observe(seen.remove(replica), adopting, now);
             }
+        }
+        if self.wanted.is_none() {
+            self.share_code();
         }
         self.mark_unwanted(now);
         self.tracked.values_mut().for_each(|tracked| tracked.advance(now));
@@ -379,14 +388,13 @@ impl Replicas {
         ordered.any(|desired| !egress(desired).is_all())
     }
 
-    /// Returns the functions that have a local replica which the leader no longer wants. Returns `None` until both the
+    /// Returns the versions that have a local replica which the leader no longer wants. Returns `None` until both the
     /// engine's replica list and the leader's orders have arrived.
-    pub fn leaving(&self) -> Option<BTreeSet<FunctionName>> {
+    fn leaving(&self) -> Option<BTreeSet<FunctionVersion>> {
         let wanted = self.informed_orders()?;
         let leaving = self.tracked.iter();
         let leaving = leaving.filter(|(replica, _)| !wanted.replicas.contains_key(replica));
-        let seen = leaving.filter_map(|(_, tracked)| tracked.actual.seen.as_ref());
-        Some(seen.map(|seen| seen.function.clone()).collect())
+        Some(leaving.filter_map(|(_, tracked)| tracked.owner()).collect())
     }
 
     /// Returns the run id of every replica that has a process, including frozen replicas.
@@ -400,7 +408,7 @@ impl Replicas {
             .collect()
     }
 
-    /// Returns a report for every existing or desired replica, with the usage and source code fields left empty.
+    /// Returns a report for every existing or desired replica, with the usage left empty.
     /// Returns `None` until the engine has listed its replicas.
     pub fn report(&self, now: Now) -> Option<BTreeMap<ReplicaId, ReplicaReport>> {
         if !self.has_listing {
@@ -417,7 +425,7 @@ impl Replicas {
             };
             let wanted = desired.is_some() || self.wanted.is_none();
             let (phase, mut reason) = if wanted {
-                tracked.history.phase(&tracked.actual, now)
+                tracked.trial.phase(tracked.history.phase(&tracked.actual, now))
             } else {
                 (Phase::Draining, Message::default())
             };
@@ -440,8 +448,9 @@ impl Replicas {
                     restarts: tracked.history.restarts(),
                     address: tracked.address(),
                     usage: None,
-                    source: None,
-                    tried: None,
+                    // The arrival of the code is no news while the replica is starting.
+                    source: tracked.trial.serving().filter(|_| phase != Phase::Starting),
+                    tried: tracked.trial.result().cloned(),
                     limit_s: tracked.limit_to_report(phase),
                 },
             );

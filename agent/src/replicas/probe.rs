@@ -6,6 +6,7 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use api::{Message, functions::spec::Probe, message};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -66,31 +67,64 @@ fn path(probe: &Probe) -> &str {
     probe.path.as_deref().unwrap_or(DEFAULT_PATH)
 }
 
-/// Returns the number of handlers that are running at `address`. Only Bramble's watchdog reports it.
-pub(super) async fn running_handlers(address: SocketAddr) -> Option<u32> {
-    let stream = send_get(address, DEFAULT_PATH).await.ok()?;
-    let mut response = String::new();
-    stream
-        .take(MAX_RESPONSE_BYTES as u64)
-        .read_to_string(&mut response)
-        .await
-        .ok()?;
-    let mut headers = response.lines().filter_map(|line| line.split_once(':'));
-    let (_, count) = headers.find(|(name, _)| name.eq_ignore_ascii_case("x-bramble-running"))?;
-    count.trim().parse().ok()
+/// A watchdog's response at [`DEFAULT_PATH`].
+#[derive(Debug)]
+pub(super) struct HealthResponse {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    /// The start of the body.
+    pub(super) body: String,
 }
 
-async fn send_get(address: SocketAddr, path: &str) -> io::Result<TcpStream> {
+/// Requests [`DEFAULT_PATH`] with these extra header lines, each of which ends with a line break.
+pub(super) async fn request_health(address: SocketAddr, header_lines: &str) -> Option<HealthResponse> {
+    let stream = send_get(address, DEFAULT_PATH, header_lines).await.ok()?;
+    let mut response = Vec::new();
+    stream
+        .take(MAX_RESPONSE_BYTES as u64)
+        .read_to_end(&mut response)
+        .await
+        .ok()?;
+    let response = String::from_utf8_lossy(&response);
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    let header = |line: &str| {
+        let (name, value) = line.split_once(':')?;
+        Some((
+            name.parse::<HeaderName>().ok()?,
+            value.trim().parse::<HeaderValue>().ok()?,
+        ))
+    };
+    Some(HealthResponse {
+        status: head.split_whitespace().nth(1)?.parse().ok()?,
+        headers: head.lines().filter_map(header).collect(),
+        body: body.to_owned(),
+    })
+}
+
+/// Returns the number of handlers that are running at `address`. Only Bramble's watchdog reports it.
+pub(super) async fn running_handlers(address: SocketAddr) -> Option<u32> {
+    let response = request_health(address, "").await?;
+    response
+        .headers
+        .get("x-bramble-running")?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+}
+
+async fn send_get(address: SocketAddr, path: &str, header_lines: &str) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!(
-        "GET {path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: {USER_AGENT}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
+        "GET {path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: {USER_AGENT}\r\nAccept: */*\r\n\
+         {header_lines}Connection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;
     Ok(stream)
 }
 
 async fn get(address: SocketAddr, path: &str) -> io::Result<Option<u16>> {
-    let mut stream = send_get(address, path).await?;
+    let mut stream = send_get(address, path, "").await?;
     let mut head = [0; 12];
     stream.read_exact(&mut head).await?;
     let status = std::str::from_utf8(&head)

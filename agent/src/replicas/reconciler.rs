@@ -23,7 +23,10 @@ use tracing::{debug, info, warn};
 
 use crate::{
     engine::{Engine, EngineError, EngineFacts, Progress},
-    files::{secrets::Secrets, sources::SourceCode},
+    files::{
+        secrets::Secrets,
+        sources::{CodeByVersion, SourceCode},
+    },
     images::listing::ListRequest,
     publish::publish,
     replicas::{
@@ -33,6 +36,7 @@ use crate::{
         plan::{Now, Step},
         probe::{DEFAULT_PATH, send_probe},
         prober::{Prober, UpstreamChecks},
+        trial_requests::TrialRequests,
     },
 };
 
@@ -85,6 +89,8 @@ pub(crate) struct Reconciler<E> {
     gateway: Gateway,
     secrets: Secrets,
     source_code: SourceCode,
+    code: watch::Receiver<CodeByVersion>,
+    trials: TrialRequests<E>,
     event_sender: mpsc::Sender<TaskEvent>,
     events: mpsc::Receiver<TaskEvent>,
     tasks: BTreeMap<ReplicaId, (u64, AbortHandle)>,
@@ -105,7 +111,11 @@ impl<E: Engine> Reconciler<E> {
         source_code: SourceCode,
     ) -> Self {
         let (event_sender, events) = mpsc::channel(EVENT_CAPACITY);
+        let mut code = source_code.code();
+        code.mark_changed();
         Self {
+            code,
+            trials: TrialRequests::new(engine.clone(), replicas.clone(), gateway.masks().clone()),
             monitor: Arc::new(Monitor::new(engine.clone(), replicas.clone())),
             engine,
             replicas,
@@ -166,6 +176,10 @@ impl<E: Engine> Reconciler<E> {
                 () = self.replicas.woken() => None,
                 () = self.gateway.needs_start() => None,
                 () = sleep(wait) => None,
+                Ok(()) = self.code.changed() => {
+                    self.code.mark_changed();
+                    None
+                }
                 event = self.events.recv() => event,
             };
             while let Some(event) = next.take().or_else(|| self.events.try_recv().ok()) {
@@ -179,6 +193,9 @@ impl<E: Engine> Reconciler<E> {
         let shared = self.replicas.clone();
         let mut replicas = shared.lock();
         let now = shared.now();
+        if matches!(self.code.has_changed(), Ok(true)) {
+            replicas.set_code(self.code.borrow_and_update().clone(), now);
+        }
         if self.addresses.is_empty() {
             // The gateway must know an adopted replica before it can hold back its calls.
             self.publish_addresses(&replicas);
@@ -216,6 +233,7 @@ impl<E: Engine> Reconciler<E> {
             self.spawn_step(step);
         }
         self.update_probers(&replicas);
+        self.trials.update(&replicas);
         let report = self.report(&replicas, now);
         let due = replicas.due(now);
         drop(replicas);
@@ -250,7 +268,10 @@ impl<E: Engine> Reconciler<E> {
             };
             let result = async {
                 if let Step::Start { desired, .. } = &step {
-                    tokio::try_join!(secrets.ensure(desired), source_code.ensure(desired, &progress))?;
+                    tokio::try_join!(
+                        secrets.ensure(desired, &progress),
+                        source_code.ensure(desired, &progress)
+                    )?;
                 }
                 engine.run(&step, &progress).await
             };

@@ -10,10 +10,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::{Replicas, handles::SharedReplicas, tracked::TrackedReplica};
-use crate::{
-    engine::{Engine, EngineError},
-    memory::Claim,
-};
+use crate::{engine::Engine, memory::Claim};
 
 /// How long after the agent's start the first replica is checked. By then, the trial period of an update has normally
 /// ended.
@@ -34,12 +31,14 @@ impl TrackedReplica {
 }
 
 impl Replicas {
-    /// Returns each loaded and ready replica of a source code function, with its desired state.
+    /// Returns each loaded and ready replica of a source code function, with its desired state. It must be able to
+    /// start again, so its code has to be present.
     pub(super) fn renewable(&self) -> impl Iterator<Item = (ReplicaId, &DesiredReplica)> {
         self.tracked.iter().filter_map(|(replica, tracked)| {
             let desired = self.desired(*replica)?;
             let is_settled = tracked.history.is_ready() && !tracked.state().has_step();
-            (self.has_listing && is_settled && desired.source.is_some()).then_some((*replica, desired))
+            (self.has_listing && is_settled && desired.source.is_some() && tracked.trial.has_code())
+                .then_some((*replica, desired))
         })
     }
 
@@ -62,8 +61,8 @@ pub(crate) async fn run(engine: Arc<impl Engine>, shared: SharedReplicas) {
         }
         let renewable: BTreeSet<_> = shared.lock().renewable().map(|(replica, _)| replica).collect();
         for replica in &renewable - &checked {
-            if let Err(error) = renew(&*engine, &shared, replica).await {
-                warn!(%replica, error = %error.message(), "failed to update a replica's runtime");
+            if renew(&*engine, &shared, replica).await {
+                sleep(PAUSE).await;
             }
             checked.insert(replica);
         }
@@ -71,16 +70,21 @@ pub(crate) async fn run(engine: Arc<impl Engine>, shared: SharedReplicas) {
     }
 }
 
-/// Prepares the new runtime of `replica` and marks it, if it is outdated.
-async fn renew(engine: &impl Engine, shared: &SharedReplicas, replica: ReplicaId) -> Result<(), EngineError> {
+/// Prepares the new runtime of `replica` and marks it, if it is outdated. Returns whether it was marked.
+pub(super) async fn renew(engine: &impl Engine, shared: &SharedReplicas, replica: ReplicaId) -> bool {
     let desired = shared.lock().desired(replica).cloned();
-    if let Some(desired) = desired
-        && engine.prepare_renewal(replica, &desired).await?
-    {
+    let Some(desired) = desired else { return false };
+    let is_outdated = engine
+        .prepare_renewal(replica, &desired)
+        .await
+        .unwrap_or_else(|error| {
+            warn!(%replica, error = %error.message(), "failed to update a replica's runtime");
+            false
+        });
+    if is_outdated {
         info!(%replica, "replacing a replica whose runtime is outdated");
         shared.lock().mark_outdated(replica);
         shared.wake_reconciler();
-        sleep(PAUSE).await;
     }
-    Ok(())
+    is_outdated
 }

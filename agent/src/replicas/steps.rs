@@ -83,7 +83,8 @@ impl Replicas {
             self.follow_plan(&mut steps, now);
         }
         for (replica, tracked) in &mut self.tracked {
-            let may_stay = tracked.residence() == Residence::Frozen && !self.plan.thaw.contains(replica);
+            let is_needed = self.plan.thaw.contains(replica) || tracked.must_try_code();
+            let may_stay = tracked.residence() == Residence::Frozen && !is_needed;
             if tracked.actual.is_frozen() && !may_stay && tracked.can_step(now) {
                 steps.push(tracked.begin(Step::Thaw { replica: *replica }, now));
             }

@@ -9,6 +9,7 @@ mod outages;
 mod peaks;
 mod probes;
 mod reservations;
+mod trials;
 mod unloading;
 
 use super::*;
@@ -312,7 +313,10 @@ fn function_is_listed_as_leaving_until_its_last_replica_is_removed() {
     let mut world = World::with_r1_ready();
     assert_eq!(world.replicas.leaving(), Some([].into()));
     world.order(&[]);
-    assert_eq!(world.replicas.leaving(), Some([env().spec.name].into()));
+    assert_eq!(
+        world.replicas.leaving(),
+        Some([FunctionVersion::of(&env())].into())
+    );
     world.wait(secs(60));
     world.reconcile();
     assert_eq!(world.replicas.leaving(), Some([].into()));
@@ -580,6 +584,6 @@ fn restarted_agent_drains_and_stops_unwanted_replicas() {
 fn report_includes_the_function_name_of_an_unwanted_replica() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    let name: FunctionName = "env".parse().unwrap();
+    let name: api::FunctionName = "env".parse().unwrap();
     assert_eq!(world.report(R1).function, name);
 }

@@ -10,9 +10,11 @@ use super::{
     plan::{Actual, Now, Step},
     runs::RunCounts,
     state::Stop,
+    trial::Trial,
 };
 use crate::{
     engine::{ObservedReplica, State},
+    folders::FunctionVersion,
     memory::Claim,
 };
 
@@ -21,6 +23,7 @@ pub(super) struct TrackedReplica {
     pub(super) actual: Actual,
     pub(super) history: History,
     pub(super) runs: RunCounts,
+    pub(super) trial: Trial,
     /// When its residence last changed.
     pub(super) since: Now,
     pub(super) claim: Claim,
@@ -45,6 +48,14 @@ pub(super) struct TrackedReplica {
 }
 
 impl TrackedReplica {
+    /// Returns the version that the engine has listed for the replica.
+    pub(super) fn owner(&self) -> Option<FunctionVersion> {
+        self.actual.seen.as_ref().map(|seen| FunctionVersion {
+            function: seen.function.clone(),
+            version: seen.version,
+        })
+    }
+
     /// Records the replica's entry in a listing. `after_gap` is true for the first one since the agent or engine started.
     pub(super) fn observe(&mut self, observed: Option<ObservedReplica>, after_gap: bool, now: Now) {
         // An exit is expected during an unload.
@@ -99,6 +110,9 @@ impl TrackedReplica {
     pub(super) fn finish(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
         let was_unloading = self.state().is_evicting();
         self.actual.state.await_listing();
+        if matches!(step, Step::Start { .. }) && result.is_ok() {
+            self.trial.record_start();
+        }
         match (step, result) {
             (Step::Freeze { .. }, Ok(())) => self.actual.set_frozen(true),
             (Step::Freeze { .. }, Err(_)) => self.cannot_freeze = true,

@@ -44,6 +44,7 @@ impl TrackedReplica {
 
     /// Makes the transition that the latest facts call for, if any.
     pub(super) fn advance(&mut self, now: Now) {
+        self.blame_code_for_exit(now);
         self.update_demand(now);
         let next = match self.state() {
             state if !state.has_step() && self.actual.address().is_some() => self.state_with_process(now),
@@ -62,7 +63,7 @@ impl TrackedReplica {
             ReplicaState::Frozen
         } else if self.history.is_starting(now) && now >= self.busy_until() {
             ReplicaState::Loading(Start::Done)
-        } else if self.need() == Need::Call || now < self.busy_until() {
+        } else if self.need() == Need::Call || self.is_trying_code() || now < self.busy_until() {
             ReplicaState::Working(Start::Done)
         } else {
             ReplicaState::Idle
@@ -70,7 +71,8 @@ impl TrackedReplica {
     }
 
     fn state_without_process(&self, now: Now) -> ReplicaState {
-        let is_needed = self.need() == Need::Call || !self.history.is_presumed_ready();
+        let is_needed =
+            self.need() == Need::Call || self.must_try_code() || !self.history.is_presumed_ready();
         match self.claim {
             // A reservation outlasts a crash, so the restart does not queue.
             Claim::Reserved if self.residence().holds_memory() => ReplicaState::Loading(Start::Done),

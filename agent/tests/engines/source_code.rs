@@ -40,7 +40,7 @@ pub(crate) fn write(sources: &Path, function: &str) {
 
 /// Writes the function's source code, with `python` as its Python handler.
 pub(crate) fn write_with(sources: &Path, function: &str, python: &str) {
-    let home = sources.join(function);
+    let home = sources.join(format!("{function}@1"));
     fs::create_dir_all(home.join("1")).unwrap();
     fs::write(home.join("1/handler.py"), python).unwrap();
     fs::write(home.join("1/handler.sh"), SHELL).unwrap();

@@ -38,9 +38,18 @@ const ERROR: &str = "handler.py, line 3: there is nothing called `marker-error`.
 /// The invocations so far.
 pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
+fn is_broken(received: &Received) -> bool {
+    let received = received.lock();
+    let last = received
+        .iter()
+        .rfind(|call| call.path == "/break" || call.path == "/repair");
+    last.is_some_and(|call| call.path == "/break")
+}
+
 /// Acts as a replica that responds with the text "hello". Invocations are delayed by `latency_ms`, but health probes
 /// are not. The first request for `/busy` gets 503, and a request whose body contains `raise` gets a runtime error.
-/// The response to `/endless` never ends.
+/// The response to `/endless` never ends. All source code fails its trial between a request for `/break` and one for
+/// `/repair`.
 pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>, received: Received) {
     let handler = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");
@@ -54,6 +63,15 @@ pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>,
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map(|body| body.to_bytes());
             let mut response = Response::new(Full::new(Bytes::from_static(b"hello")));
+            let failure = |status: u16| {
+                let failed = Response::builder()
+                    .status(status)
+                    .header("x-function-error", "handler.py:3");
+                failed.body(Full::<Bytes>::from(ERROR)).unwrap()
+            };
+            if is_probe && parts.headers.contains_key("x-bramble-task") && is_broken(&received) {
+                response = failure(422);
+            }
             if !is_probe {
                 let path = parts.uri.to_string();
                 let mut received = received.lock();
@@ -62,10 +80,7 @@ pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>,
                 }
                 let body = String::from_utf8_lossy(&body.unwrap_or_default()).into_owned();
                 if body.contains("raise") {
-                    let failed = Response::builder()
-                        .status(500)
-                        .header("x-function-error", "handler.py:3");
-                    response = failed.body(ERROR.into()).unwrap();
+                    response = failure(500);
                 }
                 received.push(Invocation {
                     path,

@@ -135,7 +135,8 @@ fn backup_restores_all_data_to_a_new_bramble() {
     });
     assert_eq!(nodes.request(0, "GET", SOURCE, &Value::Null).json(), source);
     let id = id(&mut nodes);
-    let secret = agent::files::secrets::home(id).join("env.openfaas-fn/api-key");
+    let secret = tests::in_process::version_folders(&agent::files::secrets::home(id), "env.openfaas-fn")[0]
+        .join("api-key");
     assert_eq!(fs::read_to_string(secret).unwrap(), "s3cret");
     let replica = nodes.visitor(0);
     let stored = nodes.request_as(&replica, "GET", "/kv/~env/colour", &Value::Null);

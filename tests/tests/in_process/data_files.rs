@@ -51,10 +51,9 @@ fn id(node: &Value) -> NodeId {
 /// Waits until `count` nodes are up, and their replicas can read the picture.
 fn wait_for_picture(nodes: &mut Nodes, through: usize, count: usize) {
     for node in nodes.wait_for_up(through, count) {
-        let home = agent::files::sources::home(id(&node)).join("quiz.openfaas-fn");
         nodes.wait("the picture to reach the node", |_| {
-            let current = fs::read_to_string(home.join("current")).ok()?;
-            (fs::read(home.join(current).join("cat.png")).ok()? == PICTURE).then_some(())
+            let folder = tests::in_process::saved_code(id(&node), "quiz.openfaas-fn")?;
+            (fs::read(folder.join("cat.png")).ok()? == PICTURE).then_some(())
         });
     }
 }

@@ -151,9 +151,8 @@ fn all_pupils_get_the_task_without_the_model_answer() {
 
     nodes.request(0, "GET", "/function/greet", NONE);
     let id = node_id(&mut nodes);
-    let home = agent::files::sources::home(id).join("greet.openfaas-fn");
     let folder = nodes.wait("the task to reach its node", |_| {
-        let folder = home.join(fs::read_to_string(home.join("current")).ok()?);
+        let folder = tests::in_process::saved_code(id, "greet.openfaas-fn")?;
         folder.join("cat.png").exists().then_some(folder)
     });
     assert!(!folder.join("teacher").exists());

@@ -2,9 +2,13 @@
 
 use std::{collections::BTreeSet, fs};
 
+use agent::files::{secrets, sources};
 use api::NodeId;
 use serde_json::{Value, json};
-use tests::{in_process::Nodes, table::KEY};
+use tests::{
+    in_process::{Nodes, saved_code, version_folders},
+    table::KEY,
+};
 
 const FUNCTION: &str = "/api/v1/functions/openfaas-fn/hello";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/hello/source";
@@ -22,11 +26,9 @@ fn hello(text: &str) -> Value {
     })
 }
 
-/// Returns the code that the replicas of `hello` on `node` run, or `None` if there is none.
+/// Returns the saved code of `hello` on `node`, or `None` if there is none.
 fn code(node: NodeId) -> Option<String> {
-    let home = agent::files::sources::home(node).join("hello.openfaas-fn");
-    let current = fs::read_to_string(home.join("current")).ok()?;
-    fs::read_to_string(home.join(current).join("handler.py")).ok()
+    fs::read_to_string(saved_code(node, "hello.openfaas-fn")?.join("handler.py")).ok()
 }
 
 fn wait_for_code(nodes: &mut Nodes, ids: &[NodeId], text: Option<&str>) {
@@ -132,4 +134,90 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
     wait_for_code(&mut nodes, &ids, None);
     assert_eq!(nodes.request(0, "GET", SOURCE, &Value::Null).status, 404);
     ids.into_iter().for_each(node::traces::forget_secrets);
+}
+
+/// Starts one node whose function `hello` runs the code "one" with the secret `old`.
+fn node_with_hello() -> (Nodes, NodeId) {
+    let mut nodes = Nodes::new(1, KEY);
+    nodes.power_on(0);
+    nodes.first_visit(0);
+    let id: NodeId = serde_json::from_value(nodes.wait_for_up(0, 1)[0]["id"].clone()).unwrap();
+    for name in ["old", "new"] {
+        nodes.change(
+            0,
+            "POST",
+            "/system/secrets",
+            &json!({"name": name, "value": "first"}),
+        );
+    }
+    nodes.change(0, "POST", "/system/functions", &with_secret("one", "old"));
+    wait_for_trial(&mut nodes, "passed");
+    (nodes, id)
+}
+
+fn with_secret(text: &str, secret: &str) -> Value {
+    let mut spec = hello(text);
+    spec["secrets"] = json!([secret]);
+    spec
+}
+
+/// Returns the function once its trial has this `result`.
+fn wait_for_trial(nodes: &mut Nodes, result: &str) -> Value {
+    nodes.wait(&format!("the trial to have {result}"), |nodes| {
+        let function = nodes.request(0, "GET", FUNCTION, &Value::Null).json();
+        (function["trial"]["result"] == result).then_some(function)
+    })
+}
+
+#[test]
+fn previous_version_keeps_its_own_code_and_secrets_beside_a_broken_update() {
+    let (mut nodes, id) = node_with_hello();
+    let first = nodes.request(0, "GET", SOURCE, &Value::Null).json()["version"].to_string();
+    assert!(nodes.invoke(0, "hello/break"));
+    let mut update = hello("two");
+    update["secrets"] = json!(["old", "new"]);
+    nodes.change(0, "PUT", "/system/functions", &update);
+    let cause = wait_for_trial(&mut nodes, "failed")["trial"]["cause"].to_string();
+    assert!(cause.contains("handler.py, line 3"), "{cause}");
+
+    let old_code = &version_folders(&sources::home(id), "hello.openfaas-fn")[0];
+    assert_eq!(fs::read_to_string(old_code.join("current")).unwrap(), first);
+    assert_eq!(code(id).as_deref(), Some("two"));
+    let folders = version_folders(&secrets::home(id), "hello.openfaas-fn");
+    let sees_new = Vec::from_iter(folders.iter().map(|folder| folder.join("new").exists()));
+    assert_eq!(sees_new, [false, true]);
+    assert!(nodes.invoke(0, "hello"));
+    node::traces::forget_secrets(id);
+}
+
+#[test]
+fn containers_of_the_previous_release_still_get_new_code_and_secrets() {
+    let (mut nodes, id) = node_with_hello();
+    let shared = |kind: &str| sources::home(id).with_file_name(kind).join("hello.openfaas-fn");
+    for kind in ["sources", "secrets"] {
+        fs::create_dir_all(shared(kind)).unwrap();
+    }
+    nodes.change(
+        0,
+        "PUT",
+        "/system/secrets",
+        &json!({"name": "old", "value": "second"}),
+    );
+    assert_eq!(save(&mut nodes, 0, "two", &Value::Null).0, 200);
+    let read = |kind: &str, name: &str| fs::read_to_string(shared(kind).join(name)).ok();
+    nodes.wait("the changes to reach the shared folders", |_| {
+        let handler = read("sources", &format!("{}/handler.py", read("sources", "current")?))?;
+        (handler == "two" && read("secrets", "old")? == "second").then_some(())
+    });
+
+    nodes.change(
+        0,
+        "DELETE",
+        "/system/functions",
+        &json!({"functionName": "hello"}),
+    );
+    nodes.wait("the shared folders to be removed", |_| {
+        (!shared("sources").exists() && !shared("secrets").exists()).then_some(())
+    });
+    node::traces::forget_secrets(id);
 }

@@ -131,9 +131,9 @@ pub struct DockerConfig {
     pub bramble: String,
     /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// The directory for secrets, with one subdirectory per function.
+    /// The directory for secrets, with one subdirectory per version of a function.
     pub secrets_dir: PathBuf,
-    /// The directory for source code, with one subdirectory per function.
+    /// The directory for source code, with one subdirectory per version of a function.
     pub sources_dir: PathBuf,
     /// The directory for sandboxes, on the same file system as those for secrets and source code.
     pub sandboxes_dir: PathBuf,

@@ -19,7 +19,10 @@ use super::{
     labels::{Labels, RUNTIME},
     network, program, sandboxes,
 };
-use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image, sandbox_kind};
+use crate::{
+    engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image, sandbox_kind},
+    folders::FunctionVersion,
+};
 
 /// An image on this node.
 pub(super) struct LocalImage {
@@ -130,11 +133,11 @@ impl DockerEngine {
                 .insert(RUNTIME.to_owned(), runtime);
         }
         if !spec.secrets.is_empty() {
-            let secrets = self.config.secrets_dir.join(spec.name.to_string());
+            let secrets = FunctionVersion::of(desired).folder(&self.config.secrets_dir);
             create::mount_secrets(&mut body, &secrets);
         }
         if desired.source.is_some() {
-            let source = self.config.sources_dir.join(spec.name.to_string());
+            let source = FunctionVersion::of(desired).folder(&self.config.sources_dir);
             create::mount_source(&mut body, &source);
         }
         if let Some(packages) = packages_for(desired, &self.config.packages_dir) {

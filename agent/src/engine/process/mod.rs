@@ -43,6 +43,7 @@ use super::{
     egress, last_output, packages_for,
 };
 use crate::{
+    folders::FunctionVersion,
     images::builtin::{self, Builtins, Programs},
     logs::{Origin, Tails},
 };
@@ -59,9 +60,9 @@ const USER: u32 = 12_000;
 pub struct ProcessConfig {
     /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// The directory for secrets, with one subdirectory per function.
+    /// The directory for secrets, with one subdirectory per version of a function.
     pub secrets_dir: PathBuf,
-    /// The directory for source code, with one subdirectory per function.
+    /// The directory for source code, with one subdirectory per version of a function.
     pub sources_dir: PathBuf,
     /// The directory of unpacked Python wheels.
     pub packages_dir: PathBuf,
@@ -219,10 +220,9 @@ impl ProcessEngine {
             .await
             .map_err(failed(message!("engine.find-port", "failed to find a free port")))?;
         let (program, image_env) = function.command_and_env();
-        let secrets = (!spec.secrets.is_empty()).then(|| self.config.secrets_dir.join(spec.name.to_string()));
-        let source = desired
-            .source
-            .map(|_| self.config.sources_dir.join(spec.name.to_string()));
+        let owner = FunctionVersion::of(desired);
+        let secrets = (!spec.secrets.is_empty()).then(|| owner.folder(&self.config.secrets_dir));
+        let source = desired.source.map(|_| owner.folder(&self.config.sources_dir));
         let kit = host_program.as_ref().and_then(|program| program.kit.as_ref());
         let packages = packages_for(desired, &self.config.packages_dir);
         let mut settings = Settings {

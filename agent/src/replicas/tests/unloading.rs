@@ -92,6 +92,11 @@ fn replica_stays_ready_while_its_runtime_is_replaced() {
     assert!(renewable(&world).is_empty());
     world.probe_result(R1, Ok(()));
     world.probe_result(R2, Ok(()));
+    assert!(
+        renewable(&world).is_empty(),
+        "it could not start without its code"
+    );
+    world.write_code("2\nrejected 1");
     assert_eq!(renewable(&world), [R1]);
 
     world.replicas.mark_outdated(R1);

@@ -322,7 +322,7 @@ async fn source_code_is_read_only_for_a_replica() {
     let source_dir = if isolated {
         PathBuf::from("/home/app/function")
     } else {
-        world.directory.path().join("sources/test.openfaas-fn")
+        world.directory.path().join("sources/test.openfaas-fn@1")
     };
     let process = |command: &str, file: &str| {
         let file = source_dir.join(file);

@@ -17,14 +17,17 @@ use tracing::{debug, warn};
 use super::{
     Checkout, Inventory, Occupant, Sandbox, Sandboxes, Vacant, folder, preparation_failed, random_key,
 };
-use crate::engine::{
-    EngineError,
-    docker::{
-        Connection, DockerEngine, create,
-        labels::{EARLIER_CPU_TIME, Labels, TAG},
-        usage,
+use crate::{
+    engine::{
+        EngineError,
+        docker::{
+            Connection, DockerEngine, create,
+            labels::{EARLIER_CPU_TIME, Labels, TAG},
+            usage,
+        },
+        hostname, sandbox_kind,
     },
-    hostname, sandbox_kind,
+    folders::FunctionVersion,
 };
 
 /// The time limit for a watchdog to start, which allows for reading it from a busy card.
@@ -222,10 +225,10 @@ impl DockerEngine {
     }
 
     fn assignment(&self, labels: &Labels, desired: &DesiredReplica) -> folder::Assignment {
-        let (spec, name) = (&desired.spec, desired.spec.name.to_string());
-        let mut origins = vec![(folder::SOURCE, self.config.sources_dir.join(&name))];
+        let (spec, owner) = (&desired.spec, FunctionVersion::of(desired));
+        let mut origins = vec![(folder::SOURCE, owner.folder(&self.config.sources_dir))];
         if !spec.secrets.is_empty() {
-            origins.push((folder::SECRETS, self.config.secrets_dir.join(&name)));
+            origins.push((folder::SECRETS, owner.folder(&self.config.secrets_dir)));
         }
         let host = format!("HOSTNAME={}", hostname(labels.replica, spec.name.name()));
         folder::Assignment {

@@ -21,9 +21,12 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::{Sandbox, folder};
-use crate::engine::{
-    docker::{DockerEngine, usage},
-    publish_file,
+use crate::{
+    engine::{
+        docker::{DockerEngine, usage},
+        publish_file,
+    },
+    folders::FunctionVersion,
 };
 
 /// The file that tells the watchdog which modules to import. If it is empty, the watchdog ends the parent.
@@ -123,9 +126,11 @@ impl DockerEngine {
         if Runtime::from_image(&spec.image) != Some(Runtime::Python) || spec.process.is_some() {
             return Imports::NONE;
         }
-        let versions = self.config.sources_dir.join(spec.name.to_string());
-        fs::read_to_string(versions.join("current"))
-            .map_or(Imports::NONE, |version| scan(&versions.join(version.trim())))
+        let home = FunctionVersion::of(desired).folder(&self.config.sources_dir);
+        let current = fs::read_to_string(home.join("current")).unwrap_or_default();
+        // The file names the folder of the saved code, and perhaps that of its fallback.
+        let folders = current.lines().filter_map(|line| line.rsplit(' ').next());
+        folders.fold(Imports::NONE, |found, name| found.union(scan(&home.join(name))))
     }
 
     fn record_parent(&self, sandbox: &mut Sandbox, parent: Parent) -> io::Result<()> {

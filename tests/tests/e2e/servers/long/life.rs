@@ -115,7 +115,7 @@ fn flask_and_waitress_behind_of_watchdog() {
 fn express_behind_of_watchdog() {
     let timeouts = "exec_timeout=10s read_timeout=15s write_timeout=15s prefix_logs=false";
     let build = |base: &str| images::behind_watchdog("express", base, "node index.js", 3000, timeouts);
-    live(build, misspelt_variable("last output"));
+    live(build, misspelt_variable("line 8: Error: VERSION is not set"));
 }
 
 #[test]
