@@ -27,12 +27,12 @@ const IDLE_TIME: Duration = Duration::from_secs(15);
 
 /// Runs `index.py` for each call, like OpenFaaS's `python3` template. The code contains no spaces, because the watchdog
 /// splits commands on them.
-const PER_CALL_COMMAND: &str = "python3 -c exec(open('/home/app/function/'+open('/home/app/function/current').read()+'/index.py').read())";
+const PER_CALL_COMMAND: &str = "python3 -c exec(open('/home/app/function/'+open('/home/app/function/current').read().split()[0]+'/index.py').read())";
 
 const INDEX: &str = r#"
 import sys
 
-sys.path.insert(0, "/home/app/function/" + open("/home/app/function/current").read())
+sys.path.insert(0, "/home/app/function/" + open("/home/app/function/current").read().split()[0])
 import handler
 
 print(handler.handle(sys.stdin.read()), end="")
