@@ -22,6 +22,7 @@ mod elections;
 mod errors;
 mod events;
 mod first_visit;
+mod folders;
 mod founding;
 mod history;
 mod https;

@@ -4,6 +4,7 @@ mod app;
 mod calls;
 mod devices;
 mod failures;
+mod folders;
 mod jobs;
 mod lights;
 mod long;
