@@ -11,6 +11,7 @@ mod long;
 pub(crate) mod operator;
 mod pins;
 mod up;
+mod versions;
 mod warnings;
 
 use std::{
