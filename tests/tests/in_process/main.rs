@@ -60,6 +60,7 @@ mod triggers;
 mod updates;
 mod usage;
 mod users;
+mod versions;
 mod waiting;
 mod writing;
 
