@@ -176,6 +176,38 @@ pub(crate) fn resident_bytes(pid: Pid) -> Option<u64> {
     Some(size.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
+/// The kernel's counts of kills in this container, and of the times that it reached its own memory limit.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MemoryEvents {
+    kills: Option<u64>,
+    limit_hits: Option<u64>,
+}
+
+impl MemoryEvents {
+    pub(crate) fn read() -> Self {
+        let read = |file: &str| fs::read_to_string(Path::new("/sys/fs/cgroup").join(file)).ok();
+        let v2 = read("memory.events").and_then(|text| {
+            text.lines()
+                .find_map(|line| line.strip_prefix("oom ")?.parse().ok())
+        });
+        let v1 = || {
+            let files = ["memory/memory.failcnt", "memory/memory.memsw.failcnt"].into_iter();
+            files
+                .filter_map(|file| read(file)?.trim().parse::<u64>().ok())
+                .reduce(u64::saturating_add)
+        };
+        Self {
+            kills: out_of_memory_kills(),
+            limit_hits: v2.or_else(v1),
+        }
+    }
+
+    /// Whether the kernel has killed a process since `earlier`, although the container stayed within its limit.
+    pub(crate) fn show_full_node(self, earlier: Self) -> bool {
+        self.kills > earlier.kills && self.limit_hits.is_some() && self.limit_hits == earlier.limit_hits
+    }
+}
+
 fn entries(folder: String) -> impl Iterator<Item = PathBuf> {
     fs::read_dir(folder)
         .into_iter()
@@ -211,5 +243,17 @@ mod tests {
         ] {
             assert_eq!(classify(running, queued, machine_idle), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn kill_without_a_hit_of_the_limit_shows_a_full_node() {
+        let events = |kills, limit_hits| MemoryEvents {
+            kills: Some(kills),
+            limit_hits,
+        };
+        assert!(events(3, Some(2)).show_full_node(events(2, Some(2))));
+        assert!(!events(3, Some(3)).show_full_node(events(2, Some(2))));
+        assert!(!events(2, Some(2)).show_full_node(events(2, Some(2))));
+        assert!(!events(3, None).show_full_node(events(2, None)));
     }
 }

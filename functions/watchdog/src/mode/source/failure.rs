@@ -40,6 +40,8 @@ pub(super) enum Failure {
     Exited(ExitStatus, Option<Location>),
     /// The replica ran out of memory because of its temporary files.
     FilesTooLarge(Excess),
+    /// The interpreter was killed within the replica's limit, because the node ran out of memory.
+    NodeFull,
     InvalidStatus(String),
     InvalidHeader(String),
 }
@@ -144,6 +146,12 @@ impl Failure {
                 "watchdog.exited-here",
                 "the interpreter exited here ({reason}).",
                 vec![("reason", reason.to_string())],
+            ),
+            Self::NodeFull => Message(
+                "watchdog.node-full",
+                "The function was killed during this call, because its Pi ran out of memory. It was within its own \
+                 limit. Try again, run less on that Pi, or add another.",
+                vec![],
             ),
             Self::FilesTooLarge(excess) => Message(
                 "watchdog.files-too-large",
@@ -258,6 +266,7 @@ mod tests {
             Failure::Exited(ExitStatus::Exited(1), None),
             Failure::Exited(ExitStatus::Exited(1), location()),
             Failure::FilesTooLarge(Excess::default()),
+            Failure::NodeFull,
             Failure::InvalidStatus(String::new()),
             Failure::InvalidHeader(String::new()),
         ];

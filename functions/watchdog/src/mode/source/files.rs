@@ -13,7 +13,7 @@ use super::frame::Frame;
 use super::pool::Pool;
 use crate::children::ExitStatus;
 use crate::scratch;
-use crate::usage::out_of_memory_kills;
+use crate::usage::{MemoryEvents, out_of_memory_kills};
 
 /// A call that succeeds within this time is not checked for a lack of memory, so that it costs nothing extra. A slower
 /// one may have lost a process without noticing, as shell scripts do.
@@ -67,7 +67,8 @@ impl Source {
         }
     }
 
-    /// Ensures that a call's temporary files cannot break the next call. Replaces `result` if they broke this one.
+    /// Ensures that a call's temporary files cannot break the next call. Replaces `result` if they, or a full node, broke
+    /// this one.
     pub(super) fn check_files(
         &self,
         pool: &Pool,
@@ -80,6 +81,10 @@ impl Source {
         }
         // SIGKILL can mean that the replica ran out of memory, to which even a few files contribute.
         let is_killed = matches!(result, Err(Failure::Exited(ExitStatus::Killed(9), _)));
+        let was_node_full = is_killed && {
+            let events = MemoryEvents::read();
+            events.show_full_node(self.at_last_kill.replace(events))
+        };
         self.recover_memory(is_killed);
         if let Some((_, excess)) = self.overflow.get().filter(|(at, _)| *at >= started) {
             return Err(Failure::FilesTooLarge(excess));
@@ -88,7 +93,11 @@ impl Source {
         if (is_killed || lacks_room) && pool.version == self.serving().version {
             self.needs_cleaning.set(true);
         }
-        result
+        if was_node_full {
+            Err(Failure::NodeFull)
+        } else {
+            result
+        }
     }
 
     /// Deletes the temporary files at once if they have caused a kill, because the watchdog could be the next victim.

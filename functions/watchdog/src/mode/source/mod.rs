@@ -54,7 +54,7 @@ use crate::mode::Content;
 use crate::request::{Head, Request};
 use crate::scheduled::Handler;
 use crate::scratch::{Excess, Scratch};
-use crate::usage::out_of_memory_kills;
+use crate::usage::{MemoryEvents, out_of_memory_kills};
 
 /// The handler's file name in each language.
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
@@ -102,6 +102,8 @@ pub(crate) struct Source {
     runs: Cell<usize>,
     /// The latest reading of [`out_of_memory_kills`].
     kills: Cell<Option<u64>>,
+    /// The kernel's counts when an interpreter was last killed during a call.
+    at_last_kill: Cell<MemoryEvents>,
     /// The last time that temporary files used up the memory.
     overflow: Cell<Option<(Instant, Excess)>>,
     /// Every running call holds a clone, whichever code version it uses, so the reference count shows whether any calls
@@ -139,6 +141,7 @@ impl Source {
             },
             runs: Cell::default(),
             kills: Cell::new(out_of_memory_kills()),
+            at_last_kill: Cell::new(MemoryEvents::read()),
             overflow: Cell::default(),
             needs_cleaning: Cell::default(),
             running: Rc::default(),
