@@ -21,7 +21,7 @@ use crate::{
         process::{ProcessConfig, ProcessEngine, confine},
     },
     files::{
-        RunFileSaver, Store, masks,
+        CachedData, RunFileSaver, Store, masks,
         packages::{self, Installer},
         sandboxes_beside,
         secrets::{self, SecretFiles, Secrets},
@@ -308,6 +308,11 @@ impl Agent {
     /// Returns the handler for controllers' requests about console runs.
     pub fn runs(&self) -> Runs {
         self.runs.clone()
+    }
+
+    /// Returns a reader for the data files in this node's memory.
+    pub fn cached_data(&self) -> CachedData {
+        CachedData::beside(&sources::home(self.config.node))
     }
 
     /// Returns a handle that determines which local function sent a request.

@@ -82,6 +82,7 @@ kinds! {
         StandbyFailing "standby-failing",
         ScheduleFailing "schedule-failing",
         FunctionUpdateFailed "function-update-failed",
+        FileDamaged "file-damaged",
         AccessRuleIgnored "access-rule-ignored",
         ClockNotSet "clock-not-set",
         BackupFailed "backup-failed",

@@ -1,5 +1,5 @@
-//! Keeps a folder on this controller's card in step with the state. It fetches missing files from other controllers, for
-//! example after a card was replaced, and deletes files that the state no longer lists.
+//! Keeps a folder on this controller's card in step with the state. It fetches missing and damaged files, for example after
+//! a card was replaced, and deletes files that the state no longer lists.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +34,11 @@ pub(crate) trait Folder {
     }
 
     async fn stored(&self) -> Names;
+
+    /// Returns the stored files that must be replaced.
+    fn damaged(&self) -> Names {
+        Names::new()
+    }
 
     async fn delete(&self, names: Vec<String>);
 
@@ -74,7 +79,8 @@ pub(crate) async fn run<F: Folder>(bramble: &Bramble, folder: &F) {
             folder.delete(due).await;
         }
         lost.clear();
-        for name in expiry.listing.files.difference(&stored) {
+        let intact = &stored - &folder.damaged();
+        for name in expiry.listing.files.difference(&intact) {
             if !folder.obtain(name).await {
                 lost.insert(name.clone());
             }

@@ -45,6 +45,23 @@ pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 /// The number of files that may be on their way into memory at once.
 const MAX_DOWNLOADS: usize = 3;
 
+/// Lets controllers read the data files in this node's memory, so that they can repair the copies on their cards.
+#[derive(Clone, Debug)]
+pub struct CachedData(Cache);
+
+impl CachedData {
+    /// `sources` is the directory of all functions' source code.
+    pub(crate) fn beside(sources: &Path) -> Self {
+        Self(Cache::beside(sources))
+    }
+
+    /// Returns the file with this hash, if it is here. The receiver must verify it.
+    pub async fn read(&self, sha256: &str) -> Option<Bytes> {
+        let path = is_sha256(sha256).then(|| self.0.folder.join(sha256))?;
+        tokio::fs::read(path).await.ok().map(Bytes::from)
+    }
+}
+
 /// The files that orders need. They are kept, and count towards the budget, even before code links to them.
 type Claims = Vec<(Target, DataFiles)>;
 

@@ -30,6 +30,7 @@ use gateway::Gateway;
 use transport::Peer;
 
 use crate::migrate::HOME_SUFFIX;
+pub use data::CachedData;
 pub(crate) use data::{FETCH_TIMEOUT, download};
 pub(crate) use follow::{FunctionFiles, Needed};
 pub use keeper::RunFileSaver;

@@ -334,8 +334,10 @@ impl Backups {
         if let Some(restoration) = restoration {
             self.track(user, restoration).await?;
         }
-        if let Some((file, key)) = backup.file.clone().filter(|_| !files.hashes().is_empty()) {
-            self.store_wheels(file, key, files.hashes()).await?;
+        // Whatever is selected, the backup may have the only intact copy of a file that is in use.
+        let wanted = &files.hashes() | &self.bramble.memory().lost_files;
+        if let Some((file, key)) = backup.file.clone().filter(|_| !wanted.is_empty()) {
+            self.store_wheels(file, key, wanted).await?;
         }
         let missing_files = self.unreadable(files).await.warning();
         for action in actions {

@@ -73,7 +73,7 @@ impl Backups {
         for sha256 in files.hashes() {
             let is_readable = match timeout_at(deadline, self.storage.read_file(&sha256)).await {
                 Ok(file) => file.is_some(),
-                // If the file is damaged after all, the download fails. It is removed then, so a retry names it.
+                // If the file is damaged after all, the download fails. The damage is known then, so a retry names it.
                 Err(_) => self.storage.has_file(&sha256),
             };
             if is_readable {

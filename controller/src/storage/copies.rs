@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, io, time::Duration};
 
-use api::packages::{MAX_WHEEL_BYTES, WHEELS_PREFIX};
+use api::{
+    functions::source::CACHED_DATA_PREFIX,
+    packages::{MAX_WHEEL_BYTES, WHEELS_PREFIX},
+};
 use axum::{
     body::Body,
     response::{IntoResponse, Response},
@@ -42,12 +45,12 @@ impl Storage {
         Ok(())
     }
 
-    /// Returns whether this controller has a copy of a file, without checking it.
+    /// Returns whether this controller has a copy of a file that is not known to be damaged.
     pub(crate) fn has_file(&self, sha256: &str) -> bool {
         self.store.has(sha256)
     }
 
-    /// Opens a file, after fetching it from another controller if necessary.
+    /// Opens a file, after fetching it from another Pi if necessary.
     pub(crate) async fn open_file(&self, sha256: &str) -> Option<tokio::fs::File> {
         if let Some(file) = self.store.open(sha256).await {
             return Some(file);
@@ -56,23 +59,48 @@ impl Storage {
         self.store.open(sha256).await
     }
 
-    /// Reads an intact copy of a file from any controller. This works even if this card is full or read-only.
+    /// Reads an intact copy of a file from any Pi. That of a controller works even if this card is full or read-only.
     pub(crate) async fn read_file(&self, sha256: &str) -> Option<Box<dyn AsyncRead + Send + Unpin>> {
         if let Some(file) = self.store.open(sha256).await {
             return Some(Box::new(file));
         }
         for peer in self.other_controllers() {
-            if let Some(data) = self.request_from(peer, sha256).await {
+            if let Some(data) = self.request_from(peer, WHEELS_PREFIX, sha256).await {
                 return Some(Box::new(StreamReader::new(Box::pin(data))));
             }
         }
-        None
+        self.fetch_from_hosts(sha256).await;
+        Some(Box::new(self.store.open(sha256).await?))
     }
 
-    /// Copies a file from the first controller that has it intact, in place of any copy here.
+    /// Copies a file from the first Pi that has it intact, in place of any copy here.
     pub(super) async fn fetch(&self, sha256: &str) -> bool {
         for peer in self.other_controllers() {
-            if self.copy_from(peer, sha256).await.is_some() {
+            if self.copy_from(peer, WHEELS_PREFIX, sha256).await.is_some() {
+                return true;
+            }
+        }
+        self.fetch_from_hosts(sha256).await
+    }
+
+    /// Copies a data file from the memory of a node that runs its function. That may be this node.
+    async fn fetch_from_hosts(&self, sha256: &str) -> bool {
+        let hosts: BTreeSet<_> = {
+            let state = self.bramble.state();
+            let uses = state.data_files().filter(|(_, _, file)| file.sha256 == sha256);
+            let replicas = uses.flat_map(|(name, _, _)| state.replicas_of(name));
+            replicas
+                .map(|(_, replica)| replica.node)
+                .filter(|node| state.is_up(*node))
+                .collect()
+        };
+        for id in hosts {
+            if let Some(address) = self.bramble.address(id)
+                && self
+                    .copy_from(Peer { id, address }, CACHED_DATA_PREFIX, sha256)
+                    .await
+                    .is_some()
+            {
                 return true;
             }
         }
@@ -84,13 +112,14 @@ impl Storage {
             .other_nodes(|node| node.controller && node.phase != NodePhase::Down)
     }
 
-    /// Requests a file from a controller, which checks its copy before it responds.
+    /// Requests a file below the path `prefix`. A controller checks its copy before it responds.
     async fn request_from(
         &self,
         peer: Peer,
+        prefix: &str,
         sha256: &str,
     ) -> Option<impl Stream<Item = io::Result<Bytes>> + use<>> {
-        let request = Request::get(format!("{WHEELS_PREFIX}{sha256}"));
+        let request = Request::get(format!("{prefix}{sha256}"));
         let request = request.body(transport::Body::empty()).ok()?;
         let response = timeout(IDLE_TIMEOUT, self.bulk.request(peer, request))
             .await
@@ -100,8 +129,8 @@ impl Storage {
         is_found.then(|| response.into_body().into_data_stream().map_err(io::Error::other))
     }
 
-    async fn copy_from(&self, peer: Peer, sha256: &str) -> Option<()> {
-        let data = self.request_from(peer, sha256).await?;
+    async fn copy_from(&self, peer: Peer, prefix: &str, sha256: &str) -> Option<()> {
+        let data = self.request_from(peer, prefix, sha256).await?;
         let mut incoming = self.store.begin().await.ok()?;
         incoming.add_all(data, MAX_WHEEL_BYTES).await.ok()?;
         if incoming.sha256() != sha256 {
@@ -165,31 +194,36 @@ impl Folder for Storage {
         self.store.list()
     }
 
+    fn damaged(&self) -> Names {
+        self.store.damaged()
+    }
+
     async fn delete(&self, names: Vec<String>) {
         self.store.remove(names).await;
     }
 
     async fn obtain(&self, sha256: &str) -> bool {
-        self.store.has(sha256) || self.fetch(sha256).await
+        self.store.has(sha256) || self.open_file(sha256).await.is_some()
     }
 
     fn report_lost(&self, names: &Names) {
-        self.memory().lost.clone_from(names);
+        self.bramble.memory().lost_files.clone_from(names);
     }
 }
 
 /// Sends a file (GET), or copies it from the calling controller (POST). Nodes that are not controllers may only
-/// download wheels.
+/// download wheels. If a wheel is not here intact, the response is 410 with its name.
 pub(super) async fn serve(storage: Storage, request: NodeRequest) -> Response {
     let (from, sha256) = (request.from, request.rest);
     if request.http.method() == Method::GET {
-        let is_wheel = storage.bramble.state().packages().wheels.contains_key(&sha256);
-        if !is_wheel && !storage.bramble.raft.members().has(&from) {
+        let wheel = storage.bramble.state().packages().wheels.get(&sha256).cloned();
+        if wheel.is_none() && !storage.bramble.raft.members().has(&from) {
             return StatusCode::NOT_FOUND.into_response();
         }
-        return match storage.store.open(&sha256).await {
-            Some(file) => streamed(file).into_response(),
-            None => StatusCode::NOT_FOUND.into_response(),
+        return match (storage.store.open(&sha256).await, wheel) {
+            (Some(file), _) => streamed(file).into_response(),
+            (None, Some(wheel)) => (StatusCode::GONE, wheel.file.clone()).into_response(),
+            (None, None) => StatusCode::NOT_FOUND.into_response(),
         };
     }
     let address = storage.bramble.address(from);
@@ -198,7 +232,10 @@ pub(super) async fn serve(storage: Storage, request: NodeRequest) -> Response {
     };
     let peer = Peer { id: from, address };
     storage.store.renew(&sha256);
-    if storage.store.has(&sha256) || storage.copy_from(peer, &sha256).await.is_some() {
+    // A copy that is already here may have been damaged unnoticed.
+    if storage.store.open(&sha256).await.is_some()
+        || storage.copy_from(peer, WHEELS_PREFIX, &sha256).await.is_some()
+    {
         StatusCode::OK.into_response()
     } else {
         StatusCode::BAD_GATEWAY.into_response()

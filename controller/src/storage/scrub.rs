@@ -1,10 +1,9 @@
-//! Reads every stored file in the background, and replaces damaged ones from other controllers. A file that nobody uses
+//! Reads every stored file in the background, so that damaged ones are replaced. A file that nobody uses
 //! could otherwise decay on one card after another.
 
 use std::time::Duration;
 
 use tokio::time::sleep;
-use tracing::warn;
 
 use super::{Storage, store::Condition};
 use crate::mirror::Folder as _;
@@ -23,18 +22,9 @@ pub(super) async fn run(storage: &Storage) {
     loop {
         let files = Storage::needed(&storage.bramble.state());
         for sha256 in files {
-            // `crate::mirror` fetches absent files.
-            if let Condition::Intact | Condition::Absent = storage.store.examine(&sha256, Some(PAUSE)).await {
-                continue;
-            }
-            // The old copy stays until a new one replaces it, because the card may only have failed to read it once.
-            if storage.fetch(&sha256).await {
-                warn!(sha256, "replaced a damaged file with another controller's copy");
-            } else {
-                warn!(
-                    sha256,
-                    "a stored file is damaged, and no running controller has a copy"
-                );
+            // `crate::mirror` fetches absent and damaged files.
+            if storage.store.examine(&sha256, Some(PAUSE)).await == Condition::Unreadable {
+                storage.fetch(&sha256).await;
             }
         }
         sleep(INTERVAL).await;

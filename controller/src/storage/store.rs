@@ -1,8 +1,9 @@
 //! Stores wheels and data files on this controller's card, each under its SHA-256.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     pin::pin,
     process::Stdio,
@@ -30,7 +31,7 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     process::Command,
     task::spawn_blocking,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tracing::warn;
 
@@ -45,22 +46,36 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit for checking a wheel.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// How long a damaged file is not read again. The fault may have been in memory or in the reading.
+const RECHECK_AFTER: Duration = Duration::from_secs(300);
+
+/// The inode and modification time of a file, which change when it is replaced.
+type Stamp = (u64, i64, i64);
+
+fn stamp(file: &fs::Metadata) -> Stamp {
+    (file.ino(), file.mtime(), file.mtime_nsec())
+}
+
 /// The folder of wheels and data files. Temporary entries have names that start with a dot.
 #[derive(Clone, Debug)]
 pub(super) struct Store {
     dir: Arc<Path>,
-    /// Whether a file was added or removed since the last check.
+    /// Whether a file was added, removed or found to be damaged since the last check.
     changed: Arc<AtomicBool>,
     /// The files passed to `renew` since the last check. Their grace period before deletion starts again.
     renewed: Arc<Mutex<BTreeSet<String>>>,
+    /// The files that failed their last check, and its time. Each stays on the card until an intact copy replaces it or
+    /// nothing needs it, because it may be all that is left of a user's data.
+    damaged: Arc<Mutex<BTreeMap<String, (Stamp, Instant)>>>,
 }
 
 /// The result of checking a stored file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
     Intact,
+    /// It has the wrong contents, or the card cannot read them.
     Damaged,
-    /// Reading failed, perhaps only this time.
+    /// Opening it failed, perhaps only this time.
     Unreadable,
     Absent,
 }
@@ -119,6 +134,7 @@ impl Store {
             dir: std::path::absolute(dir).unwrap_or_else(|_| dir.into()).into(),
             changed: Arc::new(AtomicBool::new(true)),
             renewed: Arc::default(),
+            damaged: Arc::default(),
         }
     }
 
@@ -127,11 +143,25 @@ impl Store {
         self.dir.join(if is_sha256(sha256) { sha256 } else { "invalid" })
     }
 
+    /// Returns whether a file is here, and not known to be damaged.
     pub(super) fn has(&self, sha256: &str) -> bool {
-        self.path(sha256).is_file()
+        self.path(sha256).is_file() && self.damaged_since(sha256).is_none()
     }
 
-    /// Returns whether a file was added or removed since the last call, or since startup.
+    /// Returns when the present copy of a file was last found to be damaged.
+    fn damaged_since(&self, sha256: &str) -> Option<Instant> {
+        let (found, at) = *self.damaged.lock().get(sha256)?;
+        (stamp(&self.path(sha256).metadata().ok()?) == found).then_some(at)
+    }
+
+    /// Returns the files that are known to be damaged.
+    pub(super) fn damaged(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::from_iter(self.damaged.lock().keys().cloned());
+        names.retain(|sha256| self.damaged_since(sha256).is_some());
+        names
+    }
+
+    /// Returns whether a file was added, removed or found to be damaged since the last call, or since startup.
     pub(super) fn has_changed(&self) -> bool {
         self.changed.swap(false, Relaxed)
     }
@@ -190,56 +220,60 @@ impl Store {
         let keep = async {
             incoming.file.sync_all().await?;
             tokio::fs::rename(&incoming.path, self.path(&incoming.sha256())).await?;
+            self.damaged.lock().remove(&incoming.sha256());
             self.changed.store(true, Relaxed);
             tokio::fs::File::open(&*self.dir).await?.sync_all().await
         };
         keep.await.map_err(unwritable)
     }
 
-    /// Opens a wheel after verifying it. A damaged copy is removed, so that it is fetched again.
+    /// Opens a file after verifying it.
     pub(super) async fn open(&self, sha256: &str) -> Option<tokio::fs::File> {
-        match self.examine(sha256, None).await {
-            Condition::Intact => tokio::fs::File::open(self.path(sha256)).await.ok(),
-            Condition::Damaged => {
-                warn!(sha256, "a stored file is damaged; fetching it again");
-                self.remove(vec![sha256.to_owned()]).await;
-                None
-            }
-            Condition::Unreadable | Condition::Absent => None,
+        let is_damaged = self
+            .damaged_since(sha256)
+            .is_some_and(|at| at.elapsed() < RECHECK_AFTER);
+        if is_damaged || self.examine(sha256, None).await != Condition::Intact {
+            return None;
         }
+        tokio::fs::File::open(self.path(sha256)).await.ok()
     }
 
-    /// Compares a file with its hash. With a `pause` after each chunk, it reads the card itself instead of the kernel's
-    /// cache, and leaves nothing in that cache.
+    /// Compares a file with its hash, and records any damage. With a `pause` after each chunk, it reads the card itself
+    /// instead of the kernel's cache, and leaves nothing in that cache.
     pub(super) async fn examine(&self, sha256: &str, pause: Option<Duration>) -> Condition {
         let mut file = match tokio::fs::File::open(self.path(sha256)).await {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Condition::Absent,
             Err(_) => return Condition::Unreadable,
         };
-        let bypass_cache = |file: &tokio::fs::File| {
-            if pause.is_some() {
-                _ = fadvise(file, 0, None, Advice::DontNeed);
-            }
+        let Ok(metadata) = file.metadata().await else {
+            return Condition::Unreadable;
         };
-        bypass_cache(&file);
+        let drop_cached = |file: &tokio::fs::File| _ = fadvise(file, 0, None, Advice::DontNeed);
+        if pause.is_some() {
+            drop_cached(&file);
+        }
         let (mut hasher, mut chunk) = (Sha256::new(), vec![0; 64 << 10]);
-        loop {
-            match file.read(&mut chunk).await {
-                Ok(0) => break,
-                Ok(length) => hasher.update(&chunk[..length]),
-                Err(_) => return Condition::Unreadable,
-            }
+        while let Ok(length @ 1..) = file.read(&mut chunk).await {
+            hasher.update(&chunk[..length]);
             if let Some(pause) = pause {
                 sleep(pause).await;
             }
         }
-        bypass_cache(&file);
-        if hex(&hasher.finalize()) == sha256 {
-            Condition::Intact
-        } else {
-            Condition::Damaged
+        let is_intact = hex(&hasher.finalize()) == sha256;
+        if pause.is_some() || !is_intact {
+            drop_cached(&file);
         }
+        if is_intact {
+            self.damaged.lock().remove(sha256);
+            return Condition::Intact;
+        }
+        let found = (stamp(&metadata), Instant::now());
+        if self.damaged.lock().insert(sha256.to_owned(), found).is_none() {
+            warn!(sha256, "a stored file is damaged; looking for an intact copy");
+        }
+        self.changed.store(true, Relaxed);
+        Condition::Damaged
     }
 
     /// Returns the names of all files and folders, including temporary ones.
@@ -257,6 +291,7 @@ impl Store {
                 _ = tokio::fs::remove_dir_all(&path).await;
             }
         }
+        self.damaged.lock().retain(|sha256, _| !names.contains(sha256));
         self.changed.store(true, Relaxed);
     }
 }
@@ -367,5 +402,20 @@ mod tests {
             reason.starts_with("checking slow.whl took longer than 120 seconds"),
             "{reason}"
         );
+    }
+
+    #[tokio::test]
+    async fn damaged_file_stays_on_the_card_but_counts_as_missing() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, sha256) = (Store::new(folder.path()), hex(&Sha256::digest("diary")));
+        fs::write(store.path(&sha256), "dairy").unwrap();
+        assert!(store.open(&sha256).await.is_none());
+        assert_eq!(fs::read(store.path(&sha256)).unwrap(), b"dairy");
+        assert!(!store.has(&sha256) && store.damaged().contains(&sha256));
+
+        fs::write(folder.path().join("copy"), "diary").unwrap();
+        fs::rename(folder.path().join("copy"), store.path(&sha256)).unwrap();
+        assert!(store.has(&sha256) && store.damaged().is_empty());
+        assert!(store.open(&sha256).await.is_some());
     }
 }

@@ -3,8 +3,8 @@
 use std::{convert::Infallible, sync::Arc};
 
 use agent::{
-    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort, logs::Logs,
-    runs::Runs, updates::Updates,
+    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, files::CachedData,
+    images::ImagePort, logs::Logs, runs::Runs, updates::Updates,
 };
 use anyhow::Result;
 use api::{
@@ -12,7 +12,10 @@ use api::{
     clocks::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
     encoding::versioned::encode,
-    functions::logs::{LOGS_PATH, LogsRequest},
+    functions::{
+        logs::{LOGS_PATH, LogsRequest},
+        source::CACHED_DATA_PREFIX,
+    },
     jobs::protocol::{REPORT_PATH, START_PATH},
     leader::sync::{HTTP_PORT_HEADER, KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     names::{CLAIM_PATH, NameClaim},
@@ -50,6 +53,7 @@ pub(crate) struct NodePort {
     apps: Apps,
     images: ImagePort,
     logs: Logs,
+    cached_data: CachedData,
     runs: Runs,
     updates: Updates,
     sticks: Sticks,
@@ -74,6 +78,7 @@ impl NodePort {
             apps: agent.apps(),
             images: agent.images(),
             logs: agent.logs(),
+            cached_data: agent.cached_data(),
             runs: agent.runs(),
             updates,
             sticks: agent.sticks(),
@@ -147,6 +152,16 @@ impl NodePort {
             }
             let error = self.gateway.call_error(call);
             return Ok(error.map_or_else(|| empty(StatusCode::NOT_FOUND), |error| error.map(Body::from)));
+        }
+        if let Some(sha256) = path.strip_prefix(CACHED_DATA_PREFIX).map(str::to_owned) {
+            if !self.gateway.routes().controllers.contains(&peer) {
+                return Ok(empty(StatusCode::FORBIDDEN));
+            }
+            let file = self.cached_data.read(&sha256).await;
+            return Ok(file.map_or_else(
+                || empty(StatusCode::NOT_FOUND),
+                |file| Response::new(Body::from(file)),
+            ));
         }
         if path == LOGS_PATH {
             return Ok(self.stream_logs(peer, request).await);

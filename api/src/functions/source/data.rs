@@ -21,6 +21,9 @@ const MAX_NAME: usize = 200;
 /// The path prefix for downloading a data file from a controller's node-to-node port. Append `FUNCTION/SHA-256`.
 pub const DATA_PREFIX: &str = "/v1/data/";
 
+/// The path prefix under which a node sends controllers a data file from its memory. Append the SHA-256.
+pub const CACHED_DATA_PREFIX: &str = "/v1/cached-data/";
+
 /// The path on the leader's node-to-node port that accepts [`RunFiles`]. Status 503 means that a retry may succeed.
 pub const RUN_FILES_PATH: &str = "/v1/run-files";
 

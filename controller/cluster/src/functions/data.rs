@@ -140,20 +140,22 @@ impl State {
             .ok_or_else(|| Refusal::NoSource(name.clone()))
     }
 
+    /// Returns each data file that replicas need, including outdated ones, with its function and its path.
+    pub fn data_files(&self) -> impl Iterator<Item = (&FunctionName, &str, &DataFile)> {
+        self.functions().iter().flat_map(|(name, function)| {
+            let sources = function.source.iter().chain(function.older_sources.values());
+            let files = sources.flat_map(|source| &source.data);
+            files.map(move |(path, stored)| (name, path.as_str(), &stored.file))
+        })
+    }
+
     /// Returns the data files that functions need, including earlier files and those of outdated replicas.
     pub fn data_in_use(&self) -> impl Iterator<Item = &DataFile> {
-        let sources = self
-            .functions()
-            .values()
-            .flat_map(|function| function.source.iter().chain(function.older_sources.values()));
-        sources
-            .flat_map(|source| source.data.values())
-            .map(|stored| &stored.file)
-            .chain(
-                self.functions()
-                    .values()
-                    .flat_map(|function| function.earlier_files.in_use()),
-            )
+        self.data_files().map(|(_, _, file)| file).chain(
+            self.functions()
+                .values()
+                .flat_map(|function| function.earlier_files.in_use()),
+        )
     }
 }
 

@@ -122,6 +122,8 @@ pub struct LeaderMemory {
     pub standstill: bool,
     /// When each node with a USB stick last asked for a backup.
     pub sticks_seen: BTreeMap<NodeId, Moment>,
+    /// The hashes of the data files and wheels that the state lists, but that no running Pi could supply intact.
+    pub lost_files: BTreeSet<String>,
     /// The severity of each problem that is not muted, for the portal's badge.
     pub problems: Vec<api::nodes::sensors::Severity>,
 }
@@ -165,6 +167,7 @@ impl LeaderMemory {
             stuck: BTreeSet::new(),
             standstill: false,
             sticks_seen: BTreeMap::new(),
+            lost_files: BTreeSet::new(),
             problems: Vec::new(),
         }
     }

@@ -43,6 +43,7 @@ tests::advice_table! {
     upkeep::failing_schedule,         ScheduleFailing,      1, "The next successful run clears this problem";
     upkeep::broken_update,            FunctionUpdateFailed, 1, "deploy a corrected version or the previous one";
     upkeep::misplaced_access_rule,    AccessRuleIgnored,    1, "Correct or remove the key";
+    upkeep::damaged_file,             FileDamaged,          1, "Upload the file again";
     upkeep::unset_clock,              ClockNotSet,          1, "Set the clocks";
     upkeep::unformatted_stick,        BackupFailed,         1, "unplug the stick and plug it in again";
     upkeep::expiring_certificate,     CertificateExpiring,  1, "Upload a renewed certificate";

@@ -16,6 +16,7 @@ use super::{machine::TEMPERATURE, start, start_some, write};
 use crate::{
     backup::{PASSPHRASE, plug_in, restore_part, run_stick_service},
     clocks::{make_unsynchronised, now_ms, serve, set_time_request},
+    damaged_files,
 };
 
 const BACKUP_SETTINGS: &str = "/api/v1/backup/settings";
@@ -67,6 +68,18 @@ pub(super) fn broken_update(row: Row) -> Cleared {
         owner.pis.invoke(0, "bell").then_some(())
     });
     owner.request("PUT", "/system/functions", &function(&[]));
+    owner.sees_it_clear()
+}
+
+pub(super) fn damaged_file(row: Row) -> Cleared {
+    const FILES: [(&str, &[u8]); 1] = [("cat.png", b"\0a picture of a cat")];
+    let mut owner = start(row, 1);
+    damaged_files::store(&mut owner.pis, &FILES);
+    owner.pis.damage_files(0, "wheels");
+    // The controller finds the damage by itself, two minutes after its start.
+    owner.pis.pass(120);
+    assert!(owner.sees_problem()["text"].to_string().contains("cat.png"));
+    damaged_files::upload(&mut owner.pis, &FILES);
     owner.sees_it_clear()
 }
 

@@ -2,6 +2,7 @@
 
 mod apps;
 mod cards;
+mod files;
 mod nodes;
 mod overuse;
 mod protection;
@@ -58,6 +59,7 @@ impl Evidence<'_> {
         let mut survey = Survey::default();
         nodes::check(self, &mut survey);
         workloads::check(self, &mut survey);
+        files::check(self, &mut survey);
         overuse::check(self, &mut survey);
         protection::check(self, &mut survey);
         upkeep::check(self, &mut survey);
