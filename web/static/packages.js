@@ -11,7 +11,7 @@ const FILE = "requirements.txt";
 const POLL_MS = 500;
 const MAX_POLLS = 1200;
 /** The ids of the reasons that a Pi reports when it cannot install packages. */
-const FAILURES = ["install-failed", "no-room-for-packages", "packages-not-locked", "wheel-unavailable"].map((name) => `replicas.${name}`);
+const FAILURES = ["install-failed", "no-room-for-packages", "packages-not-locked", "wheel-damaged", "wheel-unavailable"].map((name) => `replicas.${name}`);
 
 /** @param {Files} files */
 const hasPackages = (files) => "handler.py" in files && Boolean(files[FILE]?.trim());

@@ -35,7 +35,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tracing::warn;
-use transport::{Body, Client, Peer};
+use transport::{Body, Client, Peer, read_body};
 
 use crate::{engine::create_packages_dir, folders::entries, images::builtin::kit_versions};
 
@@ -47,6 +47,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time limit for unpacking and compiling one wheel.
 const UNPACK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// The longest name of a wheel.
+const MAX_NAME_BYTES: usize = 200;
 
 /// The pause after a failed download.
 const RETRY_DOWNLOAD: Duration = Duration::from_secs(10);
@@ -91,7 +94,7 @@ pub(crate) fn facts() -> Option<&'static PythonFacts> {
 
 /// Returns the folder of each wheel that this node needs, by its SHA-256.
 pub(super) fn folders(wheels: &WheelsByTarget) -> Result<BTreeMap<&str, String>, Message> {
-    let found = facts().and_then(|python| Some((python, wheels.get(&python.target())?)));
+    let found = facts().and_then(|python| Some((python, python.wheels(wheels)?)));
     let (python, wheels) = found.ok_or_else(|| {
         message!(
             "replicas.packages-not-locked",
@@ -196,14 +199,8 @@ impl Installer {
         let installed = self.install(&sha256, &folder, &work).await;
         _ = tokio::fs::remove_dir_all(work).await;
         let failure = match installed {
-            Ok(true) => None,
-            Ok(false) => Some((
-                message!(
-                    "replicas.wheel-unavailable",
-                    "its packages cannot be fetched from any controller; retrying"
-                ),
-                RETRY_DOWNLOAD,
-            )),
+            Ok(Ok(())) => None,
+            Ok(Err(reason)) => Some((reason, RETRY_DOWNLOAD)),
             Err(error) => {
                 warn!(%error, sha256, "failed to install a wheel");
                 let is_full = error.kind() == io::ErrorKind::QuotaExceeded;
@@ -237,13 +234,13 @@ impl Installer {
         self.0.finished.notify_waiters();
     }
 
-    /// Installs one wheel, using `work` as a temporary folder. Returns `false` if no controller provides it.
-    async fn install(&self, sha256: &str, folder: &str, work: &Path) -> io::Result<bool> {
+    /// Installs one wheel, using `work` as a temporary folder. The inner error says why no controller provides it.
+    async fn install(&self, sha256: &str, folder: &str, work: &Path) -> io::Result<Result<(), Message>> {
         let (installer, path) = (self.clone(), work.to_owned());
         spawn_blocking(move || installer.make_space(&path)).await??;
         let (wheel, unpacked) = (work.join("wheel"), work.join("files"));
-        if !self.download(sha256, &wheel).await? {
-            return Ok(false);
+        if let Err(reason) = self.download(sha256, &wheel).await? {
+            return Ok(Err(reason));
         }
         let mut command = tokio::process::Command::from(python(WHEEL_SCRIPT));
         command.arg("unpack").args([&wheel, &unpacked]).kill_on_drop(true);
@@ -259,7 +256,7 @@ impl Installer {
         spawn_blocking(move || {
             // Flush before renaming, so that a wheel folder with its final name is complete even after a power cut.
             rustix::fs::syncfs(File::open(&unpacked)?)?;
-            fs::rename(unpacked, destination).map(|()| true)
+            fs::rename(unpacked, destination).map(Ok)
         })
         .await?
     }
@@ -290,8 +287,8 @@ impl Installer {
         fs::create_dir(work)
     }
 
-    /// Writes a wheel to `path`. Returns whether a controller sent a file with the right hash.
-    async fn download(&self, sha256: &str, path: &Path) -> io::Result<bool> {
+    /// Writes a wheel to `path`. The inner error says why no controller sent a file with the right hash.
+    async fn download(&self, sha256: &str, path: &Path) -> io::Result<Result<(), Message>> {
         let peers: Vec<Peer> = {
             let routes = self.0.gateway.routes();
             let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
@@ -309,6 +306,10 @@ impl Installer {
                 .filter_map(peer)
                 .collect()
         };
+        let mut reason = message!(
+            "replicas.wheel-unavailable",
+            "its packages cannot be fetched from any controller; retrying"
+        );
         for peer in peers {
             let request = Request::get(format!("{WHEELS_PREFIX}{sha256}")).body(Body::empty());
             let response = timeout(
@@ -318,6 +319,17 @@ impl Installer {
             .await;
             let body = match response {
                 Ok(Ok(response)) if response.status() == StatusCode::OK => response.into_body(),
+                Ok(Ok(response)) if response.status() == StatusCode::GONE => {
+                    let name = timeout(IDLE_TIMEOUT, read_body(response.into_body(), MAX_NAME_BYTES)).await;
+                    if let Ok(Ok(name)) = name {
+                        reason = message!(
+                            "replicas.wheel-damaged",
+                            "no running controller has an intact copy of its wheel {file}; if this continues, upload it again or restore it",
+                            file = String::from_utf8_lossy(&name).into_owned()
+                        );
+                    }
+                    continue;
+                }
                 _ => continue,
             };
             let mut body = Limited::new(body, usize::try_from(MAX_WHEEL_BYTES).unwrap_or(usize::MAX));
@@ -329,10 +341,10 @@ impl Installer {
             }
             file.flush().await?;
             if hex(&hasher.finalize()) == sha256 {
-                return Ok(true);
+                return Ok(Ok(()));
             }
         }
-        Ok(false)
+        Ok(Err(reason))
     }
 }
 

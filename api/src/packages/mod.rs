@@ -5,6 +5,7 @@
 //! from a controller by its hash.
 
 mod requirements;
+mod template;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 pub use requirements::{REQUIREMENTS_FILE, Requirements};
+pub use template::add_template_packages;
 
 use crate::{Message, ToMessage, message, text::hex};
 
@@ -24,7 +26,7 @@ pub const MAX_WHEEL_BYTES: u64 = 100 << 20;
 /// The Python script that checks and unpacks wheels.
 pub const WHEEL_SCRIPT: &str = include_str!("wheel.py");
 
-/// The SHA-256 of each wheel that a function needs, by [`PythonFacts::target`].
+/// The SHA-256 of each wheel that a function needs, by [`PythonFacts::target`] or [`PythonFacts::exact_target`].
 pub type WheelsByTarget = BTreeMap<String, BTreeSet<String>>;
 
 /// The properties of a node's Python that decide which wheels it needs.
@@ -33,6 +35,9 @@ pub type WheelsByTarget = BTreeMap<String, BTreeSet<String>>;
 pub struct PythonFacts {
     /// The version without its patch level, such as `3.13`.
     pub version: String,
+    /// The patch level: 2 for Python 3.11.2. The previous release does not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patch: Option<u32>,
     /// The architecture as written in wheel file names: `aarch64`, `armv7l` or `x86_64`.
     pub machine: String,
     /// The minor version of the C library: 41 for glibc 2.41.
@@ -56,6 +61,19 @@ impl PythonFacts {
             self.machine,
             hex(&hasher.finalize()[..4])
         )
+    }
+
+    /// Returns the id with the patch level, such as `3.13-aarch64-1a2b3c4d.5`, because requirements can depend on it.
+    pub fn exact_target(&self) -> String {
+        let target = self.target();
+        self.patch
+            .map_or_else(|| target.clone(), |patch| format!("{target}.{patch}"))
+    }
+
+    /// Returns the wheels that were resolved for this patch level, or until then those for another one.
+    pub fn wheels<'a>(&self, lock: &'a WheelsByTarget) -> Option<&'a BTreeSet<String>> {
+        lock.get(&self.exact_target())
+            .or_else(|| lock.get(&self.target()))
     }
 }
 
@@ -127,6 +145,7 @@ mod tests {
     fn python_target_id_changes_with_the_preinstalled_packages() {
         let mut python = PythonFacts {
             version: "3.13".to_owned(),
+            patch: Some(5),
             machine: "aarch64".to_owned(),
             glibc: 41,
             kit: BTreeMap::new(),
@@ -134,5 +153,18 @@ mod tests {
         assert_eq!(python.target(), "3.13-aarch64-3d914f93");
         python.kit.insert("numpy".to_owned(), "2.2.4".to_owned());
         assert_ne!(python.target(), "3.13-aarch64-3d914f93");
+    }
+
+    #[test]
+    fn wheels_for_the_patch_level_take_precedence() {
+        let [old, new, unknown] = [Some(2), Some(9), None].map(|patch| PythonFacts {
+            patch,
+            ..PythonFacts::default()
+        });
+        let wheels = |names: &[&str]| BTreeSet::from_iter(names.iter().map(|name| (*name).to_owned()));
+        let (any, exact) = (wheels(&["redis"]), wheels(&["redis", "async-timeout"]));
+        let lock = [(old.target(), any.clone()), (old.exact_target(), exact.clone())].into();
+        assert_eq!(old.wheels(&lock), Some(&exact));
+        assert_eq!([new.wheels(&lock), unknown.wheels(&lock)], [Some(&any); 2]);
     }
 }

@@ -58,6 +58,12 @@ impl Requirements {
         &self.0
     }
 
+    /// Whether a requirement names the normalised `package`, with any versions and condition.
+    pub(super) fn lists(&self, package: &str) -> bool {
+        let mut rests = self.0.iter().filter_map(|line| line.strip_prefix(package));
+        rests.any(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '-'))
+    }
+
     /// Returns the key under which the locked package versions for these requirements are stored, or `None` if there
     /// are no requirements. Stored keys must stay valid, so neither the hash nor the normalisation may change.
     pub fn key(&self) -> Option<String> {

@@ -132,6 +132,7 @@ pub fn admit(
             *retire = lock.targets.keys().cloned().collect();
             for python in state.nodes.values().filter_map(|node| node.facts.python.as_ref()) {
                 retire.remove(&python.target());
+                retire.remove(&python.exact_target());
             }
         }
         let mut trial = state.clone();

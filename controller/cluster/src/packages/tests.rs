@@ -18,6 +18,7 @@ use crate::{
 fn python(machine: &str) -> PythonFacts {
     PythonFacts {
         version: "3.13".to_owned(),
+        patch: None,
         machine: machine.to_owned(),
         glibc: 41,
         kit: BTreeMap::new(),

@@ -18,10 +18,12 @@ fn candidates<'a>(state: &'a State, spec: &FunctionSpec) -> impl Iterator<Item =
     })
 }
 
-/// Returns the Python versions and platforms of the nodes that may run `spec`, by [`PythonFacts::target`].
+/// Returns the Python versions and platforms of the nodes that may run `spec`, by [`PythonFacts::exact_target`].
 pub fn targets(state: &State, spec: &FunctionSpec) -> BTreeMap<String, PythonFacts> {
     let pythons = candidates(state, spec).filter_map(|node| node.facts.python.as_ref());
-    pythons.map(|python| (python.target(), python.clone())).collect()
+    pythons
+        .map(|python| (python.exact_target(), python.clone()))
+        .collect()
 }
 
 /// Returns a reason if the replica needs packages, but no wheels are locked for the Python on `node`.
@@ -35,6 +37,6 @@ pub(crate) fn lacking(state: &State, node: &Node, request: PlacementRequest<'_>)
         .packages()
         .lock_of(&serving.or(function.source_of(version))?.source)?;
     let python = node.facts.python.as_ref();
-    let is_locked = python.is_some_and(|python| lock.targets.contains_key(&python.target()));
+    let is_locked = python.is_some_and(|python| python.wheels(&lock.targets).is_some());
     (!is_locked).then(|| Reason::NoPackages(python.cloned()))
 }

@@ -8,9 +8,11 @@ use api::{
         openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
         source::Source,
         spec::SpecError,
+        templates::HANDLER_TEMPLATE,
     },
     ids::DEFAULT_NAMESPACE,
     message,
+    packages::add_template_packages,
     protection::StrayRule,
     v1,
 };
@@ -199,6 +201,13 @@ pub(in crate::functions) fn read_deployment(
     if let Some(labels) = &mut deployment.labels {
         // Drop this generated label. Clients copy it from a status response, so it may even name a different function.
         labels.remove(FUNCTION_LABEL);
+    }
+    let template = deployment
+        .env_vars
+        .as_ref()
+        .and_then(|variables| variables.get(HANDLER_TEMPLATE));
+    if let (Some(source), Some(template)) = (&mut deployment.source, template) {
+        add_template_packages(source, template);
     }
     let namespace = namespace(bramble, user, &deployment.namespace, in_query)?;
     let spec = check_deployment(bramble, &deployment, namespace, None)?;

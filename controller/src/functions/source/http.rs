@@ -2,7 +2,13 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, ToMessage, functions::source::Source, message, v1};
+use api::{
+    FunctionName, ToMessage,
+    functions::{source::Source, templates::HANDLER_TEMPLATE},
+    message,
+    packages::add_template_packages,
+    v1,
+};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -126,17 +132,18 @@ async fn save(
 ) -> Result<Response, V1Error> {
     let v1::NewSource { files, based_on } = read_json(&body)?;
     let full = full_name(&namespace, &name)?;
-    let runtime = {
+    let source = {
         let state = bramble.state();
-        let current = state
+        let found = state
             .function(&full)
-            .and_then(|function| function.source.as_ref());
-        current
-            .ok_or_else(|| no_source(&namespace, &name))?
-            .source
-            .runtime
+            .and_then(|function| Some((&function.spec, function.source.as_ref()?.source.runtime)));
+        let (spec, runtime) = found.ok_or_else(|| no_source(&namespace, &name))?;
+        let mut source = Source { runtime, files };
+        if let Some(template) = spec.env.get(HANDLER_TEMPLATE) {
+            add_template_packages(&mut source, template);
+        }
+        source
     };
-    let source = Source { runtime, files };
     source
         .check()
         .map_err(|error| ApiError::bad_request(error.message()))?;

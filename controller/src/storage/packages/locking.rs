@@ -1,5 +1,5 @@
 //! Resolves requirements to exact wheels (a *package lock*) before source code is saved. Extends existing locks when a
-//! node has a new Python version or platform (a *target*).
+//! node has a new Python version, patch level or platform (a *target*).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,11 +11,12 @@ use api::{
     FunctionName, FunctionSpec, Message,
     ids::DEFAULT_NAMESPACE,
     message,
-    packages::{PythonFacts, Requirements},
+    packages::{PythonFacts, Requirements, WheelsByTarget},
 };
 use cluster::{
     Action, FunctionAction, PackageAction, State,
     access::permissions,
+    functions::data::FileChanges,
     packages::limits::{self, Allowances, Work},
     placement::packages::targets,
 };
@@ -43,8 +44,6 @@ pub(in crate::storage) struct Memory {
     allowances: Allowances,
     /// When each package lock was last used to save source code.
     recent: BTreeMap<String, Instant>,
-    /// The wheels and data files that are listed in the state but are not stored on any reachable controller.
-    pub(in crate::storage) lost: BTreeSet<String>,
 }
 
 type Targets = BTreeMap<String, PythonFacts>;
@@ -113,11 +112,14 @@ impl Storage {
     /// Returns the Python `targets` that are missing from the package lock `key`, or that need a wheel whose file has
     /// been lost.
     fn missing_targets(&self, state: &State, key: &str, targets: &Targets) -> Targets {
-        let (lock, lost) = (state.packages().locks.get(key), &self.memory().lost);
+        let (lock, lost) = (
+            state.packages().locks.get(key),
+            self.bramble.memory().lost_files.clone(),
+        );
         let mut lacking = targets.clone();
         lacking.retain(|target, _| {
             let wheels = lock.and_then(|lock| lock.targets.get(target));
-            wheels.is_none_or(|wheels| wheels.intersection(lost).any(|wheel| !self.store.has(wheel)))
+            wheels.is_none_or(|wheels| wheels.intersection(&lost).any(|wheel| !self.store.has(wheel)))
         });
         lacking
     }
@@ -194,19 +196,45 @@ impl Storage {
         if resolved.is_empty() {
             return Ok(());
         }
+        let is_correction = complete(&mut resolved, &targets, &earlier);
         let chosen: BTreeSet<String> = resolved.values().flatten().cloned().collect();
         run.wheels.retain(|sha256, _| chosen.contains(sha256));
         self.replicate(&chosen).await;
         self.mark_recently_used(&key);
         let action = PackageAction::PutLock {
             function: function.clone(),
-            key,
+            key: key.clone(),
             targets: resolved,
             wheels: run.wheels,
             retire: BTreeSet::new(),
             evict: BTreeSet::new(),
         };
-        self.admit(user, action).await
+        self.admit(user, action).await?;
+        if is_correction {
+            self.reload_users(&key).await;
+        }
+        Ok(())
+    }
+
+    /// Makes nodes fetch the code of the functions with the package lock `key` again, and with it the list of wheels. As
+    /// after a run's writes, the code gets a new number, but the version stays.
+    async fn reload_users(&self, key: &str) {
+        let actions: Vec<_> = {
+            let state = self.bramble.state();
+            let reload = state.functions().iter().filter_map(|(name, function)| {
+                let current = function.source.as_ref()?;
+                let (used, _) = state.packages().lock_of(&current.source)?;
+                (used == key).then(|| FunctionAction::ChangeFiles {
+                    name: name.clone(),
+                    based_on: current.version,
+                    changes: FileChanges::default(),
+                })
+            });
+            reload.collect()
+        };
+        for action in actions {
+            self.bramble.propose_and_log(action.into()).await;
+        }
     }
 
     /// Proposes `action` if it fits the storage limits.
@@ -230,6 +258,22 @@ impl Storage {
         let admitted = limits::admit(&self.bramble.state(), action, &recent);
         admitted.map_err(|reason| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason))
     }
+}
+
+/// Adds the entries that nodes use until a lock has one for their patch level. Returns whether nodes may have been using
+/// such an entry from the `earlier` lock, with other wheels than they need.
+fn complete(resolved: &mut WheelsByTarget, targets: &Targets, earlier: &WheelsByTarget) -> bool {
+    let mut is_correction = false;
+    for (target, python) in targets {
+        let Some(wheels) = resolved.get(target).cloned() else {
+            continue;
+        };
+        match python.wheels(earlier) {
+            Some(used) => is_correction |= *used != wheels,
+            None => _ = resolved.entry(python.target()).or_insert(wheels),
+        }
+    }
+    is_correction
 }
 
 /// Returns the Python versions and platforms on which `spec` may run. Fails if there are none.
@@ -331,5 +375,32 @@ impl LeaderTask for Completer<'_> {
 
     fn reset(&mut self) {
         self.failed.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lock_for_another_patch_level_is_corrected_only_if_its_wheels_differ() {
+        let python = PythonFacts {
+            patch: Some(2),
+            ..PythonFacts::default()
+        };
+        let lock = |target: String, wheels: &[&str]| {
+            WheelsByTarget::from([(target, wheels.iter().map(|name| (*name).to_owned()).collect())])
+        };
+        let needed = ["redis", "async-timeout"];
+        let targets = Targets::from([(python.exact_target(), python.clone())]);
+        for (earlier, is_correction, entries) in [
+            (WheelsByTarget::new(), false, 2),
+            (lock(python.target(), &needed), false, 1),
+            (lock(python.target(), &["redis"]), true, 1),
+        ] {
+            let mut resolved = lock(python.exact_target(), &needed);
+            assert_eq!(complete(&mut resolved, &targets, &earlier), is_correction);
+            assert_eq!(resolved.len(), entries);
+        }
     }
 }

@@ -139,6 +139,19 @@ impl<'a> Run<'a> {
                 Ok(ScriptMessage::Metadata(url)) => self.metadata(&url).await?.into(),
                 Ok(ScriptMessage::Wheel { url, file, sha256 }) => self.wheel(&url, &file, sha256).await?,
                 Ok(ScriptMessage::Done(wheels)) => return Ok(wheels),
+                Ok(ScriptMessage::Failed { kind, detail, .. }) if kind == "damaged" => {
+                    // Once the damage is known, the next run no longer offers this copy.
+                    self.store.examine(&detail, None).await;
+                    return Err(ApiError::unavailable(message!(
+                        "packages.stored-wheel-damaged",
+                        "the stored wheel {file} is damaged; try again, and if that does not replace it, ask an admin to upload it",
+                        file = self
+                            .wheels
+                            .get(&detail)
+                            .map_or(&detail, |wheel| &wheel.file)
+                            .clone()
+                    )));
+                }
                 Ok(ScriptMessage::Failed { kind, detail, target }) => {
                     let python = targets.get(&target).cloned().unwrap_or_default();
                     return Err(self.explain(&kind, &detail, &python));

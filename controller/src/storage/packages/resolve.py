@@ -96,8 +96,8 @@ class Target:
         self.name = name
         self.kit: dict[str, str] = {plain(package): version for package, version in facts["kit"].items()}
         self.version: str = facts["version"]
-        # Nodes do not report their patch level, so a recent one is assumed.
-        self.full_version = f"{self.version}.99"
+        # The previous release does not report the patch level, so a recent one is assumed.
+        self.full_version = f"{self.version}.{facts.get('patch', 99)}"
         self.abi = "cp" + self.version.replace(".", "")
         self.machine: str = facts["machine"]
         old = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
@@ -136,9 +136,12 @@ class Target:
 
 
 def read_metadata(wheel: Json) -> str:
-    with zipfile.ZipFile(wheel["path"]) as archive:
-        path = next(name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", name))
-        return archive.read(path).decode(errors="replace")
+    try:
+        with zipfile.ZipFile(wheel["path"]) as archive:
+            path = next(name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", name))
+            return archive.read(path).decode(errors="replace")
+    except Exception:  # noqa: BLE001 - the wheel passed its check once, and damage can cause any error
+        fail("damaged", wheel["sha256"])
 
 
 def metadata_only(file: str, text: str, target: Target) -> bytes:

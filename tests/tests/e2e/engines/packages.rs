@@ -59,7 +59,11 @@ fn start_index() -> (String, Arc<Mutex<Vec<String>>>) {
         (
             "dice",
             wheel_file_name("dice"),
-            wheel("dice", "Requires-Dist: pips\nRequires-Dist: requests"),
+            // Only the real patch level satisfies this condition.
+            wheel(
+                "dice",
+                "Requires-Dist: pips; '.99' not in python_full_version\nRequires-Dist: requests",
+            ),
         ),
         ("huge", wheel_file_name("huge"), Vec::new()),
         ("pips", wheel_file_name("pips"), wheel("pips", "")),
@@ -258,6 +262,54 @@ fn python_packages_are_installed_from_an_index() {
     assert_eq!(save(&demo, "dice", "dice").status, 200);
     assert_responds(&demo, 2, "dice");
     demo.wait("no reason", || all_report(Value::Null));
+}
+
+#[test]
+fn flask_comes_with_its_template_and_a_damaged_wheel_can_be_uploaded_again() {
+    let demo = Demo::builder().nodes(1).start();
+    set_index(&demo, &[]);
+    let deployment = |files: Value| {
+        let source = json!({"runtime": "python", "files": files});
+        json!({"service": "game", "envVars": {"handler_template": "python3-flask"}, "source": source})
+    };
+    demo.deploy(deployment(
+        json!({"handler.py": "def handle(req):\n    return 'plain'\n"}),
+    ));
+    let handler = json!({"handler.py": "import flask\ndef handle(req):\n    return flask.NAME\n"});
+    let update = || {
+        demo.client().send(
+            "PUT",
+            "/system/functions",
+            deployment(handler.clone()).to_string(),
+        )
+    };
+    let refusal = update().text();
+    assert!(
+        refusal.contains("no wheel of flask is stored") && refusal.contains("upload"),
+        "{refusal}"
+    );
+    assert_responds(&demo, 1, "plain");
+
+    let (path, flask) = (
+        format!("{WHEELS}/{}", wheel_file_name("flask")),
+        wheel("flask", ""),
+    );
+    let upload = || assert_eq!(demo.client().send("PUT", &path, flask.clone()).status, 204);
+    upload();
+    let stored = demo
+        .node_file(&demo.leader(), "wheels")
+        .join(hex(&Sha256::digest(&flask)));
+    std::fs::write(&stored, "damaged").unwrap();
+    assert!(update().text().contains("is damaged"));
+    demo.wait("the problem", || {
+        let problems = demo.client().get("/api/v1/problems").text();
+        problems.contains("file-damaged:flask-1.0").then_some(())
+    });
+    assert_eq!(std::fs::read(&stored).unwrap(), b"damaged");
+
+    upload();
+    assert!(update().status.is_success());
+    assert_responds(&demo, 1, "flask");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::path::Path;
 use api::{
     FunctionName, Message,
     functions::{openfaas::FunctionDeployment, source::Source, stack::Configuration, templates},
+    packages::add_template_packages,
 };
 
 use super::{
@@ -110,7 +111,7 @@ pub(super) fn plan(
     }
     let chosen = (!project.is_bare_folder).then_some(lang);
     let reason = match source {
-        Some(Ok((source, data))) => {
+        Some(Ok((mut source, data))) => {
             let verb = if args.dry_run { "Would deploy" } else { "Deploying" };
             out.line(format!(
                 "{verb} {name} as source code ({}), without a build.",
@@ -131,6 +132,10 @@ pub(super) fn plan(
             function.image = Some(source.runtime.image().to_owned());
             let mut deployment = deploy::from_stack(name, function, &args.spec, out)?;
             let selects_conventions = conventions::select(&mut deployment, source.runtime, chosen)?;
+            // The controller goes by `handler_template`, which the stack file may set to something else.
+            if let Some(template) = chosen.and_then(templates::conventions_of) {
+                add_template_packages(&mut source, template);
+            }
             deployment.source = Some(source);
             return Ok(Plan {
                 data,

@@ -26,6 +26,7 @@ fn wheel(package: &str, downloaded_for: Option<&str>) -> Arc<Wheel> {
 fn packages_match_their_golden_files() {
     let python = PythonFacts {
         version: "3.13".to_owned(),
+        patch: None,
         machine: "aarch64".to_owned(),
         glibc: 41,
         kit: [("numpy".to_owned(), "2.2.4".to_owned())].into(),
@@ -91,4 +92,20 @@ fn packages_match_their_golden_files() {
     let revision = Revision(42);
     let restore = Command::by_user("ada", AT, BackupAction::Restore { revision, items });
     matches_golden("command-restore-packages", &restore);
+}
+
+#[test]
+fn patch_level_matches_its_golden_file() {
+    let mut facts = facts();
+    facts.python = Some(PythonFacts {
+        version: "3.11".to_owned(),
+        patch: Some(2),
+        machine: "aarch64".to_owned(),
+        glibc: 36,
+        kit: [].into(),
+    });
+    let target = facts.python.as_ref().unwrap().exact_target();
+    assert_eq!(target, "3.11-aarch64-76a50887.2");
+    let command = Command::by_bramble(AT, NodeAction::UpdateFacts { id: id(), facts });
+    matches_golden("command-update-facts-python-patch", &command);
 }
