@@ -149,13 +149,16 @@ impl State {
         })
     }
 
-    /// Returns the data files that functions need, including earlier files and those of outdated replicas.
+    /// Returns the data files that functions need, including earlier files and those of replaced versions.
     pub fn data_in_use(&self) -> impl Iterator<Item = &DataFile> {
-        self.data_files().map(|(_, _, file)| file).chain(
-            self.functions()
-                .values()
-                .flat_map(|function| function.earlier_files.in_use()),
-        )
+        self.data_files()
+            .map(|(_, _, file)| file)
+            .chain(self.functions().values().flat_map(|function| {
+                function
+                    .earlier_files
+                    .in_use()
+                    .chain(function.history.data_files())
+            }))
     }
 }
 
