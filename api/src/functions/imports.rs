@@ -127,7 +127,7 @@ impl Imports {
 }
 
 /// Returns the full names of everything that `statement` imports, or `None` if it is not an import.
-pub(crate) fn imported_paths(statement: &str) -> Option<Vec<String>> {
+pub(super) fn imported_paths(statement: &str) -> Option<Vec<String>> {
     let (before, list) = statement.split_once("import ")?;
     let package = match before.trim() {
         "" => String::new(),

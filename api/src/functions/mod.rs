@@ -13,4 +13,5 @@ pub mod source;
 pub mod spec;
 pub mod stack;
 pub mod store;
+pub mod template_packages;
 pub mod templates;

@@ -5,7 +5,6 @@
 //! from a controller by its hash.
 
 mod requirements;
-mod template;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 pub use requirements::{REQUIREMENTS_FILE, Requirements};
-pub use template::add_template_packages;
 
 use crate::{Message, ToMessage, message, text::hex};
 

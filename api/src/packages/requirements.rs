@@ -59,7 +59,7 @@ impl Requirements {
     }
 
     /// Whether a requirement names the normalised `package`, with any versions and condition.
-    pub(super) fn lists(&self, package: &str) -> bool {
+    pub(crate) fn lists(&self, package: &str) -> bool {
         let mut rests = self.0.iter().filter_map(|line| line.strip_prefix(package));
         rests.any(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '-'))
     }

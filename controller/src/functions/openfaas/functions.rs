@@ -8,11 +8,11 @@ use api::{
         openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
         source::Source,
         spec::SpecError,
+        template_packages::add_template_packages,
         templates::HANDLER_TEMPLATE,
     },
     ids::DEFAULT_NAMESPACE,
     message,
-    packages::add_template_packages,
     protection::StrayRule,
     v1,
 };

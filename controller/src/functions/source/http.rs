@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use api::{
     FunctionName, ToMessage,
-    functions::{source::Source, templates::HANDLER_TEMPLATE},
-    message,
-    packages::add_template_packages,
-    v1,
+    functions::{source::Source, template_packages::add_template_packages, templates::HANDLER_TEMPLATE},
+    message, v1,
 };
 use axum::{
     Extension, Json,

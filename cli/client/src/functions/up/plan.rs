@@ -4,8 +4,10 @@ use std::path::Path;
 
 use api::{
     FunctionName, Message,
-    functions::{openfaas::FunctionDeployment, source::Source, stack::Configuration, templates},
-    packages::add_template_packages,
+    functions::{
+        openfaas::FunctionDeployment, source::Source, stack::Configuration,
+        template_packages::add_template_packages, templates,
+    },
 };
 
 use super::{

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{REQUIREMENTS_FILE, Requirements};
-use crate::functions::{
+use super::{
     imports::imported_paths,
     source::{Runtime, Source},
 };
+use crate::packages::{REQUIREMENTS_FILE, Requirements};
 
 /// The templates that install Flask and Waitress.
 const TEMPLATES: [&str; 2] = ["python3-flask", "python3-http"];
