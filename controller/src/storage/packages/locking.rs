@@ -48,33 +48,60 @@ pub(in crate::storage) struct Memory {
 
 type Targets = BTreeMap<String, PythonFacts>;
 
+/// The packages that new source code lists.
+struct Needed {
+    spec: Arc<FunctionSpec>,
+    requirements: Requirements,
+    /// The key of their package lock.
+    key: String,
+    targets: Targets,
+}
+
+/// Returns the packages of the source code in `action`, unless it has none or `requirements.txt` is unchanged.
+fn needed_packages(state: &State, user: &str, action: &Action) -> Result<Option<Needed>, ApiError> {
+    let (spec, source) = match action {
+        Action::Function(FunctionAction::DeploySource { spec, source, .. }) => (Arc::clone(spec), source),
+        Action::Function(FunctionAction::ChangeSource { name, source, .. }) => match state.function(name) {
+            Some(function) => (Arc::clone(&function.spec), source),
+            None => return Ok(None),
+        },
+        _ => return Ok(None),
+    };
+    let current = state
+        .function(&spec.name)
+        .and_then(|function| function.source.as_ref());
+    let current = current.and_then(|current| current.source.requirements());
+    let Some(text) = source.requirements().filter(|text| Some(*text) != current) else {
+        return Ok(None);
+    };
+    permissions::check(state, user, action)?;
+    let requirements = Requirements::parse(text).map_err(ApiError::bad_request)?;
+    let Some(key) = requirements.key() else {
+        return Ok(None);
+    };
+    let targets = checked_targets(state, &spec)?;
+    Ok(Some(Needed {
+        spec,
+        requirements,
+        key,
+        targets,
+    }))
+}
+
 impl Storage {
     /// Resolves and stores the packages required by the source code in `action`. Does nothing if `requirements.txt` is
     /// unchanged, even if it has no lock.
     pub(crate) async fn prepare(&self, user: &str, action: &Action) -> Result<(), ApiError> {
         let state = self.bramble.state();
-        let (spec, source) = match action {
-            Action::Function(FunctionAction::DeploySource { spec, source, .. }) => (Arc::clone(spec), source),
-            Action::Function(FunctionAction::ChangeSource { name, source, .. }) => match state.function(name)
-            {
-                Some(function) => (Arc::clone(&function.spec), source),
-                None => return Ok(()),
-            },
-            _ => return Ok(()),
-        };
-        let current = state
-            .function(&spec.name)
-            .and_then(|function| function.source.as_ref());
-        let current = current.and_then(|current| current.source.requirements());
-        let Some(text) = source.requirements().filter(|text| Some(*text) != current) else {
+        let Some(Needed {
+            spec,
+            requirements,
+            key,
+            targets,
+        }) = needed_packages(&state, user, action)?
+        else {
             return Ok(());
         };
-        permissions::check(&state, user, action)?;
-        let requirements = Requirements::parse(text).map_err(ApiError::bad_request)?;
-        let Some(key) = requirements.key() else {
-            return Ok(());
-        };
-        let targets = checked_targets(&state, &spec)?;
         self.mark_recently_used(&key);
         if self.missing_targets(&state, &key, &targets).is_empty() {
             return Ok(());
@@ -89,6 +116,17 @@ impl Storage {
             Box::pin(storage.lock(Some(&user), &spec.name, &requirements, &targets)).await
         });
         locked.await.unwrap_or_else(|_| Err(too_complex()))
+    }
+
+    /// Makes the checks of [`Self::prepare`] that need no download, and returns whether it would download anything.
+    pub(crate) fn check_packages(&self, user: &str, action: &Action) -> Result<bool, ApiError> {
+        let state = self.bramble.state();
+        let needed = needed_packages(&state, user, action)?;
+        Ok(needed.is_some_and(|needed| {
+            !self
+                .missing_targets(&state, &needed.key, &needed.targets)
+                .is_empty()
+        }))
     }
 
     /// Reserves a queue slot for `namespace`, or fails with 429 if none is free.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::{
-    functions::source::{DataFile, Source},
+    functions::source::{DataFile, Runtime},
     v1::{self, CheckFolders, CheckedFolders, FolderReport},
 };
 use http::{Method, StatusCode};
@@ -194,12 +194,9 @@ impl Session<'_> {
                     .line(format!("Uploading: {} ({size}).", table::plain(path)))?;
                 body.extend_from_slice(contents);
             }
-            let has_packages = plan
-                .deployment
-                .source
-                .as_ref()
-                .and_then(Source::requirements)
-                .is_some();
+            // A template can add packages that the folder does not list.
+            let source = plan.deployment.source.as_ref();
+            let has_packages = source.is_some_and(|source| source.runtime == Runtime::Python);
             let extra = TRANSFER_TIME * (u32::from(has_packages) + u32::from(!files.is_empty()));
             let response = self.api.send_bytes(Method::POST, PATH, body, extra).await?;
             if response.status != StatusCode::CONFLICT || retries.next().is_none() {
