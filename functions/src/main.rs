@@ -7,6 +7,7 @@
 //!   functions runtime …       starts a language runtime for users' functions (runtime/)
 //!   functions list [--json]   prints the catalogue (catalogue/), the source of the images and the store
 //!   functions tool NAME …     runs a tool with its arguments taken literally
+//!   functions needs NAME …    prints the other programs that the following form would start
 //!   functions NAME … , NAME … runs a tool (tools/), directly or through a link called NAME
 //! ```
 //!
@@ -60,6 +61,7 @@ fn run_subcommand(arguments: Vec<OsString>) -> ExitCode {
         Some("apart") => exit_code("functions", builtin::run_isolated(rest)),
         Some("runtime") => exit_code("functions", runtime::run(rest)),
         Some("list") => exit_code("functions", catalogue::list(rest)),
+        Some("needs") => exit_code("functions", pipeline::print_needs(rest)),
         Some("tool") => run_tool(rest),
         Some("--help" | "-h" | "help") => exit_code("functions", catalogue::help()),
         Some("--version" | "-V") => exit_code("functions", version()),

@@ -5,11 +5,12 @@
 //! ends the earlier ones.
 
 use std::ffi::OsString;
+use std::io::{self, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
-use super::{Failure, find};
-use crate::args::THIS_PROGRAM;
+use super::{Failure, find, shell};
+use crate::args::{self, THIS_PROGRAM};
 
 /// Splits `words` into stages at each `|`, runs them and returns the last stage's exit status.
 ///
@@ -20,6 +21,35 @@ pub(crate) fn from_arguments(words: Vec<OsString>) -> Result<u8, Failure> {
         .split(|word| word == "|")
         .map(<[OsString]>::to_vec)
         .collect())
+}
+
+/// Implements `functions needs TOOL ARGUMENT…`, with which the watchdog checks its `fprocess`. Prints the programs that
+/// the command always starts, other than tools, and runs nothing.
+///
+/// # Errors
+/// If the command has a syntax error.
+pub(crate) fn print_needs(words: Vec<OsString>) -> Result<u8, Failure> {
+    let words = args::all_utf8(words)?;
+    let names = match words.split_first() {
+        Some((name, arguments)) if name == "sh" => shell::commands(arguments.to_vec())?,
+        _ => {
+            let stages = words.split(|word| word == "|");
+            stages
+                .map(|stage| stage.first().cloned().unwrap_or_default())
+                .collect()
+        }
+    };
+    for name in names.iter().filter(|name| find(name).is_none()) {
+        if name.is_empty() {
+            return Err(empty_stage());
+        }
+        writeln!(io::stdout(), "{name}")?;
+    }
+    Ok(0)
+}
+
+fn empty_stage() -> Failure {
+    Failure::Usage("a stage of the pipeline is empty".to_owned())
 }
 
 /// Runs `stages`, each a program name and its arguments, and returns the last stage's exit status.
@@ -50,8 +80,10 @@ pub(crate) fn run(stages: Vec<Vec<OsString>>) -> Result<u8, Failure> {
 
 fn command(stage: Vec<OsString>) -> Result<Command, Failure> {
     let mut words = stage.into_iter();
-    let empty = || Failure::Usage("a stage of the pipeline is empty".to_owned());
-    let name = words.next().filter(|name| !name.is_empty()).ok_or_else(empty)?;
+    let name = words
+        .next()
+        .filter(|name| !name.is_empty())
+        .ok_or_else(empty_stage)?;
     let mut command = if name.to_str().and_then(find).is_some() {
         let mut command = Command::new(THIS_PROGRAM);
         command.arg("tool").arg(name);

@@ -25,16 +25,16 @@ struct Pipeline {
     stages: Vec<Vec<String>>,
 }
 
-/// The tool `sh`.
+/// The tool `sh`. With `-n`, it only checks the syntax.
 ///
 /// # Errors
 /// When the line cannot be parsed or a command cannot be started.
 pub(crate) fn sh(arguments: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
-    let mut words = args::all_utf8(arguments)?.into_iter();
-    if words.next().as_deref() != Some("-c") {
-        return Err(Failure::Usage("only `sh -c 'COMMANDS'` is supported".to_owned()));
+    let mut words = args::all_utf8(arguments)?;
+    if words.first().is_some_and(|word| word == "-n") {
+        return commands(words.split_off(1)).map(|_| 0);
     }
-    let line = command_line(words.collect());
+    let line = line_to_run(words)?;
     let mut status = 0;
     for pipeline in parse(&line, &|name| std::env::var(name).ok())? {
         let runs = match pipeline.when {
@@ -49,6 +49,29 @@ pub(crate) fn sh(arguments: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
         }
     }
     Ok(status)
+}
+
+/// Returns the commands that `sh` with these arguments always runs, whatever the variables are.
+///
+/// # Errors
+/// When the line cannot be parsed.
+pub(super) fn commands(arguments: Vec<String>) -> Result<Vec<String>, Failure> {
+    const UNKNOWN: &str = "\0";
+    let pipelines = parse(&line_to_run(arguments)?, &|_| Some(UNKNOWN.to_owned()))?;
+    let certain = pipelines
+        .into_iter()
+        .filter(|pipeline| pipeline.when == When::Always);
+    let stages = certain.flat_map(|pipeline| pipeline.stages);
+    let names = stages.filter_map(|stage| stage.into_iter().next());
+    Ok(names.filter(|name| !name.contains(UNKNOWN)).collect())
+}
+
+fn line_to_run(arguments: Vec<String>) -> Result<String, Failure> {
+    let mut words = arguments.into_iter();
+    if words.next().as_deref() != Some("-c") {
+        return Err(Failure::Usage("only `sh -c 'COMMANDS'` is supported".to_owned()));
+    }
+    Ok(command_line(words.collect()))
 }
 
 /// Returns the command line to run. The watchdog splits `fprocess` at spaces and ignores quotes, so `sh -c 'cat | rev'`

@@ -244,6 +244,43 @@ fn failing_tools_set_an_exit_code_and_print_an_error() {
 }
 
 #[test]
+fn programs_that_a_command_needs_are_listed_without_running_it() {
+    for (line, status, expected) in [
+        ("cat | trr a-z | rev", 0, "trr\n"),
+        ("sh -c 'echo a; trr | $Http_Query || perhaps'", 0, "trr\n"),
+        ("sh -c 'cat | rev'", 0, ""),
+        ("sh -c 'cat > a'", 2, ""),
+        ("cat | | rev", 2, ""),
+    ] {
+        let output = run(functions().arg("needs").args(line.split(' ')), b"");
+        assert_eq!(
+            (output.status.code(), &output.stdout[..]),
+            (Some(status), expected.as_bytes()),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn watchdog_refuses_a_pipeline_with_a_missing_command() {
+    let programs = crate::programs::Programs::find();
+    // Under an emulator, the tools are scripts.
+    if !programs.is_emulated() {
+        let mut watchdog = programs.watchdog().expect("run `cargo build --workspace`");
+        watchdog.envs([
+            ("port", "0"),
+            ("bramble_metrics_port", "0"),
+            ("bramble_exit_with_stdin", "true"),
+        ]);
+        for fprocess in ["cat | trr a-z", "sh -c 'cat | trr a-z'"] {
+            let output = run(watchdog.env("fprocess", fprocess), b"");
+            let log = String::from_utf8_lossy(&output.stderr);
+            assert!(log.contains("the command `trr` does not exist"), "{log}");
+        }
+    }
+}
+
+#[test]
 fn symlink_name_selects_the_tool() {
     let folder = TempDir::new().unwrap();
     let tr = link(&folder, "tr");

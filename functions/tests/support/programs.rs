@@ -111,6 +111,11 @@ impl Programs {
         self.command(&self.functions)
     }
 
+    /// Returns a command that runs `fwatchdog` in the same way, if it has been built.
+    pub fn watchdog(&self) -> Option<Command> {
+        Some(self.command(self.watchdog.as_ref()?))
+    }
+
     /// Returns the output of `functions list --json`.
     pub fn list(&self) -> serde_json::Value {
         let output = self.functions().args(["list", "--json"]).output().unwrap();
@@ -239,6 +244,14 @@ impl Running {
 
     pub fn port(&self) -> u16 {
         self.port
+    }
+
+    /// Returns the number of the server's child processes.
+    pub fn children(&self) -> usize {
+        let parent = format!("\nPPid:\t{}\n", self.child.id());
+        let processes = fs::read_dir("/proc").unwrap().flatten();
+        let statuses = processes.flat_map(|process| fs::read_to_string(process.path().join("status")));
+        statuses.filter(|status| status.contains(&parent)).count()
     }
 
     /// Returns the server's resident memory in KiB.

@@ -124,14 +124,14 @@ impl Mode {
         }
     }
 
-    /// Returns the configured command line, which is empty in static mode.
-    pub(crate) fn command_line(&self) -> &str {
+    /// Returns the function's command. Static mode has none.
+    pub(crate) fn fprocess(&self) -> Option<&Fprocess> {
         match self {
             Self::Streaming(fprocess)
             | Self::Serializing(fprocess)
             | Self::Http { fprocess, .. }
-            | Self::Source { fprocess, .. } => &fprocess.line,
-            Self::Static(_) => "",
+            | Self::Source { fprocess, .. } => Some(fprocess),
+            Self::Static(_) => None,
         }
     }
 }

@@ -28,6 +28,7 @@
 
 mod cgi;
 mod children;
+mod command;
 mod config;
 mod console;
 mod deadline;
@@ -179,7 +180,10 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
     log!(
         "Watchdog mode: {}\tfprocess: {:?}",
         config.mode.name(),
-        config.mode.command_line()
+        config
+            .mode
+            .fprocess()
+            .map_or("", |fprocess| fprocess.line.as_str())
     );
     log!(
         "Timeouts: read: {} write: {} hard: {} health: {}",
@@ -190,6 +194,9 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
     );
     for warning in &config.warnings {
         log!("{warning}");
+    }
+    if let Some(fprocess) = config.mode.fprocess() {
+        command::check(fprocess).map_err(io::Error::other)?;
     }
     spawn_local(log_sink::write_batches());
     // Register signal handlers before starting any process, so that no exit is missed.

@@ -38,7 +38,7 @@ fn config(world: &World, layers: &[Vec<u8>]) -> Vec<u8> {
     let diff_ids: Vec<_> = layers.iter().map(|layer| digest(layer)).collect();
     let config = json!({
         "os": "linux", "architecture": world.engine_facts.platforms[0].architecture(),
-        "config": {"Env": ["fprocess=unused"], "Entrypoint": ["/fwatchdog"]},
+        "config": {"Env": ["fprocess=/fwatchdog"], "Entrypoint": ["/fwatchdog"]},
         "rootfs": {"type": "layers", "diff_ids": diff_ids},
     });
     config.to_string().into_bytes()

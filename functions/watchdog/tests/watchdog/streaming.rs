@@ -151,18 +151,6 @@ fn timeout_kills_the_function_and_its_children() {
 }
 
 #[test]
-fn missing_program_causes_a_500_error_that_names_the_program() {
-    for mode in ["streaming", "serializing"] {
-        let watchdog = Watchdog::start(&[("fprocess", "no-such-program x"), ("mode", mode)]);
-
-        let response = watchdog.post(b"x");
-
-        assert_eq!(response.status, 500);
-        assert!(response.text().contains("no-such-program"), "{}", response.text());
-    }
-}
-
-#[test]
 fn client_disconnect_kills_the_function_and_its_children() {
     for mode in ["streaming", "serializing"] {
         let text = "echo begun; echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";

@@ -147,7 +147,7 @@ fn failing_commands_suggest_a_fix_and_set_the_right_exit_code() {
             "--name",
             "fails",
             "--fprocess",
-            "exit 1",
+            "false",
             "--wait",
         ],
         "",
