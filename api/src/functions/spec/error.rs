@@ -60,6 +60,8 @@ pub enum SpecError {
     EnvName(String),
     /// An invalid environment variable value.
     EnvValue(String),
+    /// A process for this built-in image, which has no watchdog to run it.
+    UnusedProcess(String),
     /// An invalid duration for the watchdog.
     Duration(&'static str, String),
     /// An invalid value of `max_inflight`.
@@ -176,6 +178,11 @@ impl ToMessage for SpecError {
                     name,
                     text
                 ),
+            ),
+            Self::UnusedProcess(image) => message!(
+                "spec.unused-process",
+                "the image {image} cannot run a process; remove the process (`fprocess`), or use the image bramble/sh",
+                image
             ),
             Self::MaxInflight(text) => in_field(
                 "envVars",

@@ -6,6 +6,7 @@ mod constraint;
 mod error;
 mod patch;
 mod probe;
+mod process;
 mod protection;
 mod rules;
 mod settings;
@@ -247,6 +248,7 @@ impl FunctionSpec {
         };
         spec.lift_rules()?;
         spec.check_amounts()?;
+        spec.check_process()?;
         Probe::check(&spec.annotations)?;
         spec.devices_annotation()
             .map_or(Ok(Devices::default()), str::parse)
