@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 
-/// Asks the runtime to load the function's code. The response is empty.
+/// Asks the runtime to load the function's code. The response is empty, unless a trial fails.
 pub(super) const LOAD: u32 = 0;
 /// A call. The head has the method, URL and headers, one per line.
 pub(super) const CALL: u32 = 1;
@@ -33,6 +33,13 @@ pub(super) struct Frame {
     pub(super) call: u32,
     pub(super) head: String,
     pub(super) body: Vec<u8>,
+}
+
+impl Frame {
+    /// Whether this asks if the code can start. Any other [`LOAD`] only prepares for the first call.
+    pub(super) fn is_trial(&self) -> bool {
+        self.kind == LOAD && self.head == "trial"
+    }
 }
 
 /// Receives messages from the watchdog.

@@ -214,6 +214,10 @@ async fn serve(
             else => return Ok(()),
         };
         let mut outcome = match event {
+            Event::Received(frame) if frame.is_trial() => {
+                interrupt.running.store(frame.call, Relaxed);
+                call_export(calls, "trial", (frame.call,))
+            }
             Event::Received(Frame { kind: LOAD, call, .. }) => {
                 // If loading fails, the first call retries it and reports the error.
                 if call_export(calls, "load", ()).is_err() {

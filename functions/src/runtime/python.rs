@@ -40,7 +40,7 @@ const MODULES: &[(&str, &str)] = modules! {
     "RPi/": __init__ GPIO _board _channel;
     "_bramble/": __init__ buses calls channel explain failure flask_context form handler interactive kit layout
         lines main media outline pictures pins probes processes request response script svg syntax texts
-        threads to_json workspace writes;
+        threads to_json trial workspace writes;
     "_bramble/check/": __init__ assertions clock dialogue example loops pins rewrite store typography;
     "_bramble/cloudpickle/": __init__ cloudpickle;
     "_bramble/console/": __init__ events full_screen passwords pins terminal;
@@ -75,7 +75,7 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
     loop {
         let frame = inbox.receive();
         match frame.kind {
-            CALL => {
+            kind if kind == CALL || frame.is_trial() => {
                 let (head, body) = channel::failure(500, None, &message);
                 outbox.respond(frame.call, &head, &body);
             }

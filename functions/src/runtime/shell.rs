@@ -6,6 +6,7 @@ mod folders;
 pub(super) mod interactive;
 mod log;
 mod output;
+mod trial;
 mod writes;
 
 use std::collections::HashMap;
@@ -79,10 +80,7 @@ impl Calls {
     fn finish(&self, call: u32, response: io::Result<Response>) {
         let open = self.state().open.remove(&call);
         if let Some((log, output)) = open {
-            let cannot_run = |error: io::Error| {
-                explain::failure(500, None, "cannot-run", &[("error", &error.to_string())])
-            };
-            let (head, body) = response.unwrap_or_else(cannot_run);
+            let (head, body) = response.unwrap_or_else(|error| cannot_run(&error));
             // Output is left over only if the call failed, because a successful call uses its output as the response.
             let unsent = output.take();
             if log.is_marked() {
@@ -143,6 +141,10 @@ pub(super) fn run() -> Result<u8, Failure> {
                     Ok(explain::failure(504, None, "timeout", &[("limit", &limit)])),
                 );
             }
+            _ if frame.is_trial() => {
+                let (head, body) = trial::respond().unwrap_or_else(|error| cannot_run(&error));
+                calls.outbox.respond(call, &head, &body);
+            }
             _ => calls.outbox.respond(call, "", b""),
         }
     }
@@ -161,16 +163,20 @@ fn shell() -> Command {
     Command::new(if Path::new(SHELL).exists() { SHELL } else { "sh" })
 }
 
+fn cannot_run(error: &io::Error) -> Response {
+    explain::failure(500, None, "cannot-run", &[("error", &error.to_string())])
+}
+
+fn unknown_template() -> Option<Response> {
+    let template = env::var("handler_template").unwrap_or_default();
+    (!matches!(template.as_str(), "" | "bramble"))
+        .then(|| explain::failure(500, None, "unknown-template", &[("value", &template)]))
+}
+
 /// Runs the script for one call and builds its response.
 fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> io::Result<Response> {
-    let template = env::var("handler_template").unwrap_or_default();
-    if !matches!(template.as_str(), "" | "bramble") {
-        return Ok(explain::failure(
-            500,
-            None,
-            "unknown-template",
-            &[("value", &template)],
-        ));
+    if let Some(response) = unknown_template() {
+        return Ok(response);
     }
     let script = read_script()?;
     if log.is_marked() && explain::asks_for_bash(&script) {

@@ -1,7 +1,8 @@
 // Decides how a function's code is run, and handles the events that javascript.rs reports.
 //
 // A handler of the form `(event, context)` is loaded once, in the main engine. For each call of a script or a classic handler, the
-// main engine starts another one (isolated.rs), in which `host.isolated` is "script" or "classic".
+// main engine starts another one (isolated.rs), in which `host.isolated` is "script" or "classic". It is "trial" if that
+// engine only imports a classic handler.
 require("./calls/origin.js");
 const { Call } = require("./calls/call.js");
 const { Log } = require("./calls/log.js");
@@ -23,7 +24,7 @@ const current = () => (host.isolated ? [...Call.open.values()][0] : owner.call?.
 const background = new Log();
 hooks.write = (content, isError) => (current()?.log ?? background).write(content, isError);
 hooks.header = (wanted) => (current() ?? owner.call)?.header(wanted);
-hooks.callNumber = () => current()?.number;
+hooks.callNumber = () => (current()?.isTrial ? undefined : current()?.number);
 hooks.uncaught = (error) => uncaught(error, owner.call, "uncaughtException");
 hooks.exit = () => {
   throw mistake("exit-in-handler");
@@ -81,6 +82,7 @@ function load(next = () => {}) {
 // Calls
 
 function call(number, head, content) {
+  if (host.isolated === "trial") return trial(number);
   if (head.includes("\nx-bramble-task: ")) {
     hooks.isWorker = true;
     return require("./jobs/worker.js").respond((owner.call = new Call(number, head, content)));
@@ -121,7 +123,7 @@ function broken(number, reason) {
 function uncaught(reason, cause, event) {
   if (require("./node/process.js").emit(event, reason)) return;
   const one = cause ?? (Call.open.size === 1 ? [...Call.open.values()][0] : undefined);
-  if (one?.isOpen) one.fail(reason);
+  if (one?.isOpen && !one.isTrial) one.fail(reason);
   else background.write(`${require("./node/format.js").format("Uncaught exception:", reason)}\n`, true);
 }
 
@@ -159,4 +161,22 @@ function idle(isStopping) {
 /** Loads the code ahead of the first call. If that fails, the first call tries again and reports the error. */
 const prepare = () => void load()?.catch(() => {});
 
-module.exports = { load: prepare, call, stop, broken, settle: pending.settle, reject, idle };
+/** Responds with the error that every call would meet while loading the code, or with nothing. */
+function trial(number) {
+  const { pass, fail, readScript, importClassic } = require("./calls/trial.js");
+  const one = (owner.call = Object.assign(new Call(number, "GET\n/", ""), { isTrial: true }));
+  const next = () => {
+    if (kind === "script") readScript();
+    if (kind !== "classic" || loaded) return pass(one);
+    one.log.flush();
+    if (Call.open.delete(number)) host.isolate("trial", number, "GET\n/", "");
+  };
+  try {
+    if (host.isolated) importClassic(one);
+    else load(next)?.catch((error) => fail(one, error));
+  } catch (error) {
+    fail(one, error);
+  }
+}
+
+module.exports = { load: prepare, trial, call, stop, broken, settle: pending.settle, reject, idle };

@@ -6,13 +6,14 @@ use std::os::unix::process::ExitStatusExt;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::trial::{missing_command, syntax_error};
 use super::{BASH_NOTICE, SCRIPT, explain, read_script, shell};
 use crate::failure::Failure;
 use crate::runtime::console::Console;
 
 /// Shell code that defines the `clear` command. It is prepended to the script without a newline, so that line numbers
 /// stay the same.
-const PRELUDE: &str = r"clear() { printf '\033[H\033[2J'; }; ";
+pub(super) const PRELUDE: &str = r"clear() { printf '\033[H\033[2J'; }; ";
 
 /// Returns the script's exit code.
 pub(in crate::runtime) fn run(console: &Console) -> Result<u8, Failure> {
@@ -38,29 +39,4 @@ pub(in crate::runtime) fn run(console: &Console) -> Result<u8, Failure> {
     }
     let code = status.code().or(status.signal().map(|number| 128 + number));
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
-}
-
-fn syntax_error(script: &str) -> Option<String> {
-    let checked = shell().args(["-n", "-c", script, SCRIPT]).output().ok()?;
-    Some(
-        String::from_utf8_lossy(&checked.stderr)
-            .lines()
-            .next()?
-            .to_owned(),
-    )
-}
-
-/// Returns the shell's "not found" error if the script's last line starts with an unknown command. Only that line is
-/// checked, because it determines the exit code.
-fn missing_command(script: &str) -> Option<String> {
-    let (number, line) = (1..).zip(script.trim_end().lines()).last()?;
-    let name = line.split_whitespace().next()?;
-    let is_defined = format!("{PRELUDE}{script}")
-        .replace(' ', "")
-        .contains(&format!("{name}()"));
-    if is_defined || script.contains("<<") || !name.chars().all(char::is_alphanumeric) {
-        return None;
-    }
-    let found = shell().args(["-c", "command -v \"$0\"", name]).output().ok()?;
-    (!found.status.success()).then(|| format!("{SCRIPT}: {number}: {name}: not found"))
 }

@@ -14,6 +14,7 @@ mod python;
 mod reported;
 mod shell;
 mod svg;
+mod trials;
 mod versions;
 mod working_folder;
 
@@ -104,14 +105,22 @@ impl UserFunction {
 
 /// Writes the files of a source code version and then atomically points `current` at them, as a node does.
 fn save(folder: &TempDir, version: u32, files: &[(&str, &str)]) {
-    let version_folder = folder.path().join(version.to_string());
+    write_folder(folder, &version.to_string(), files);
+    point(folder, &version.to_string());
+}
+
+fn write_folder(folder: &TempDir, version: &str, files: &[(&str, &str)]) {
     for (name, text) in files {
-        let file = version_folder.join(name);
+        let file = folder.path().join(version).join(name);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, text).unwrap();
     }
+}
+
+/// Replaces the file `current`.
+fn point(folder: &TempDir, text: &str) {
     let next = folder.path().join("next");
-    fs::write(&next, version.to_string()).unwrap();
+    fs::write(&next, text).unwrap();
     fs::rename(next, folder.path().join("current")).unwrap();
 }
 

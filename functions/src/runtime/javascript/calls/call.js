@@ -19,6 +19,8 @@ class Call {
   onFailure = nothing;
   /** The stack at the time limit. */
   interruptedAt = "";
+  /** Whether there is no request, because the code is only being tried (trial.js). */
+  isTrial = false;
 
   /** @param {number} number @param {string} head @param {host.Content} content */
   constructor(number, head, content) {

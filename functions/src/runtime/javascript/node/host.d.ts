@@ -34,9 +34,9 @@ export function parseHead(head: string): Head;
 /** Sends the response to a call. */
 export function answer(call: number, head: string, body: Content): void;
 /** The kind of code, in an engine that serves a single call. */
-export const isolated: "script" | "classic" | "console" | undefined;
+export const isolated: "script" | "classic" | "trial" | "console" | undefined;
 /** Passes a call to a fresh engine. */
-export function isolate(kind: "script" | "classic", call: number, head: string, body: Content): void;
+export function isolate(kind: "script" | "classic" | "trial", call: number, head: string, body: Content): void;
 /** Stops such a call. Returns its head if it has not started. */
 export function stopIsolated(call: number, limit: string): string | undefined;
 /** Pauses or resumes the time limit of a call that waits for a job. */

@@ -182,16 +182,25 @@ function compileCommon(module, file, text) {
   };
 }
 
-/**
- * Runs an ES module as a generator: the first step publishes its exports, so that circular imports work, and the second runs its code.
- * @param {Module} module @param {string} file @param {ReturnType<typeof import("./esm.js").rewrite>} parsed @returns {Promise<unknown> | undefined}
- */
-function runModule(module, file, { text, requests, exports, hasExports }) {
+/** @typedef {ReturnType<typeof import("./esm.js").rewrite>} Parsed */
+
+/** @param {Module} module @param {string} file @param {Parsed} parsed */
+function compileModule(module, file, parsed) {
+  const { text, exports } = parsed;
   compiled.set(file, { text, isStrict: true });
   const getters = exports.map(([variable]) => `() => ${variable}`).join();
   const wrap = (/** @type {string} */ keyword, /** @type {string} */ body) =>
     `(function ($mport, $export, $value) { with (this) return ${keyword}function* () {"use strict"; $export(${getters}); yield; ${sharing(text)}${body}\n}})`;
-  const { run, isAsync } = compile(file, text, wrap);
+  const result = compile(file, text, wrap);
+  return () => runModule(module, file, parsed, result);
+}
+
+/**
+ * Runs an ES module as a generator: the first step publishes its exports, so that circular imports work, and the second runs its code.
+ * @param {Module} module @param {string} file @param {Parsed} parsed @param {ReturnType<typeof compile>} result
+ * @returns {Promise<unknown> | undefined}
+ */
+function runModule(module, file, { requests, exports, hasExports }, { run, isAsync }) {
   const namespace = newNamespace();
   const scope = Object.create(null);
   const isStrict = file.endsWith(".mjs");
@@ -238,8 +247,12 @@ function runModule(module, file, { text, requests, exports, hasExports }) {
   steps.next();
 }
 
-/** Runs a file. Returns a promise if it has not finished. @param {Module} module @returns {Promise<unknown> | undefined} */
-function run(module) {
+/**
+ * Compiles a file. `start` runs it, and returns a promise if it has not finished. `requests` are its `import` statements.
+ * @param {Module} module
+ * @returns {{file: string, start: () => Promise<unknown> | undefined, requests: Parsed["requests"]}}
+ */
+function prepare(module) {
   const file = shortName(module.filename);
   const source = host.decode(host.files.read(module.filename), false).replace(/^\uFEFF/, "");
   if (file.endsWith(".json")) {
@@ -248,22 +261,24 @@ function run(module) {
     } catch (error) {
       throw Object.assign(new SyntaxError(`${file}: ${/** @type {Error} */ (error).message}`), { code: "ERR_INVALID_JSON_FILE", file });
     }
-    return;
+    return { file, start: () => undefined, requests: [] };
   }
   sources.set(file, source);
   const text = source.replace(/^#!/, "//");
   if (!file.endsWith(".mjs") && !/\bimport\s*\(/.test(text)) {
-    let start;
     try {
-      start = compileCommon(module, file, text);
+      return { file, start: compileCommon(module, file, text), requests: [] };
     } catch (error) {
       if (!/\b(import|export)\b/.test(text)) throw error;
     }
-    if (start) return start();
   }
   const parsed = require("./esm.js").rewrite(file, text);
-  return parsed.isModule ? runModule(module, file, parsed) : compileCommon(module, file, parsed.text)();
+  const start = parsed.isModule ? compileModule(module, file, parsed) : compileCommon(module, file, parsed.text);
+  return { file, start, requests: parsed.requests };
 }
+
+/** Compiles a file that is not meant to run. @param {string} filename */
+const parse = (filename) => prepare(new Module(filename));
 
 /**
  * Runs a file unless it has run already, and returns its module. Wait for `ready` before using the exports.
@@ -284,7 +299,7 @@ function open(file, isMain = false) {
   };
   depth++;
   try {
-    module.ready = run(module)?.then(() => void finish(), forget);
+    module.ready = prepare(module).start()?.then(() => void finish(), forget);
     // The code that waits for the module reports the error.
     if (module.ready) module.ready.catch(() => {});
     else finish();
@@ -304,4 +319,4 @@ const moduleApi = {
   createRequire: (/** @type {unknown} */ file) => requirer(absolute(host.folder, `${host.unescape(String(file).replace(/^file:\/\//, ""))}x/..`)),
 };
 
-module.exports = { open, sources, compiled, scopes, moduleApi };
+module.exports = { open, parse, resolve, isBuiltin, sources, compiled, scopes, moduleApi };

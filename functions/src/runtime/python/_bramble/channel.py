@@ -8,6 +8,8 @@ import sys
 
 LOAD, CALL, STOP, ASK = 0, 1, 2, 3
 FREE, ANSWER, JOB = 0, 1, 2
+# The head of a `LOAD` that asks whether the code can start. Any other only prepares for the first call.
+TRIAL = "trial"
 # The start of the header that marks an item of `bramble.map`.
 ITEM = "\nx-bramble-task: "
 

@@ -65,6 +65,16 @@ def arrange_files() -> None:
         arrange()
 
 
+def may_be_program() -> bool:
+    """Returns whether a file that has `handle` looks like a program for the console, which only a call may import."""
+    source = read()
+    if like_openfaas or source.count(b"handle") - source.count(b"handler") < 2:
+        return False
+    from _bramble.outline import uses_handle_itself
+
+    return uses_handle_itself()
+
+
 def main() -> None:
     global handle_is_subroutine
     sys.argv = [FILE]

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 # A `handle` with one of these parameters is meant to receive requests.
 REQUEST_NAMES = {"", "body", "context", "ctx", "data", "event", "payload", "req", "request"}
+# Importing these modules prints text or opens a browser.
+NOT_PRELOADED = ("this", "antigravity", "__hello__", "__phello__", "__main__")
 
 
 def parse() -> "Any":
@@ -60,7 +62,7 @@ def is_subroutine() -> bool:
     if not parameters or len(parameters) - len(handle.args.defaults) > 2:
         # No request could be passed to it.
         return "handle" in reachable(tree, tree.body)
-    on_import = reachable(tree, [node for node in tree.body if not (isinstance(node, ast.If) and reads(node.test, "__name__"))])
+    on_import = reachable(tree, unguarded(tree))
     if "handle" not in on_import or REQUEST_NAMES.intersection(parameters):
         return False
     if "input" in on_import:
@@ -69,6 +71,23 @@ def is_subroutine() -> bool:
     responds = any(isinstance(node, (ast.Return, ast.Yield, ast.YieldFrom)) and node.value for node in inside)
     draws = any(word in main.read() for word in (b"import turtle", b"from turtle", b"turtle.", b".show("))
     return "print" in on_import and not responds and not draws
+
+
+def uses_handle_itself() -> bool:
+    """Returns whether importing the file passes `handle` something other than requests, such as typed lines or clicks."""
+    tree = parse()
+    handle = next((node for node in reversed(tree.body) if isinstance(node, FUNCTIONS) and node.name == "handle"), None)
+    statements = [node for node in unguarded(tree) if not isinstance(node, (*FUNCTIONS, ast.ClassDef))]
+    on_import = reachable(tree, statements)
+    statements += [node for node in tree.body if getattr(node, "name", None) in on_import]
+    if not handle or not any(reads(node, "handle") for node in statements):
+        return False
+    return "input" in on_import or not REQUEST_NAMES.intersection(parameter.arg.strip("_") for parameter in handle.args.args)
+
+
+def unguarded(tree: "Any") -> "list[Any]":
+    """Returns the file's statements without its main block."""
+    return [node for node in tree.body if not (isinstance(node, ast.If) and reads(node.test, "__name__"))]
 
 
 def reachable(tree: "Any", statements: "list[Any]") -> set[str]:
@@ -150,7 +169,8 @@ def leading_imports() -> "Iterator[tuple[str, list[str]]]":
         for module, names in found:
             if module.partition(".")[0] in own:
                 return
-            yield module, names
+            if module not in NOT_PRELOADED:
+                yield module, names
 
 
 def is_final_pause(line: int) -> bool:

@@ -21,8 +21,6 @@ signal = __import__("_signal")
 STOP_SIGNAL = signal.SIGVTALRM
 # How much of a script's output is logged when it is not the response.
 MAX_LOGGED = 64 << 10
-# Importing these modules prints text or opens a browser.
-NOT_PRELOADED = ("this", "antigravity", "__hello__", "__phello__", "__main__")
 # Linux ignores this limit, but every descendant inherits it, so its value can mark the processes of a call. A process group would not
 # do: a program can leave it, and the call must stay in the group that the watchdog kills.
 RLIMIT_LOCKS = 10
@@ -32,8 +30,8 @@ FIRST_MARK = int.from_bytes(posix.urandom(4), "big")
 class Run:
     """One call, from its arrival until its child has exited."""
 
-    def __init__(self, number: int, head: str, body: bytes) -> None:
-        self.number, self.head, self.body = number, head, body
+    def __init__(self, number: int, head: str, body: bytes, is_trial: bool = False) -> None:
+        self.number, self.head, self.body, self.is_trial = number, head, body, is_trial
         self.log = calls.Log(head)
         self.pid = 0
         self.input: int | None = None
@@ -73,6 +71,7 @@ class Run:
                         posix.close(descriptor)
                     writes.copy = self.home + "/files/"
                     writes.on_first_process = None if is_classic else lambda: self.mark_processes(theirs[3])
+                    script.is_trial = self.is_trial
                     script.run(code, is_classic, self.head, variables, body, theirs, STOP_SIGNAL)
                 finally:
                     posix._exit(1)
@@ -170,9 +169,12 @@ class Run:
         if writes.real_access(self.home, posix.F_OK):
             from _bramble.workspace import remove, report_discarded
 
-            report_discarded(self.home + "/files/", self.log)
+            if not self.is_trial:
+                report_discarded(self.home + "/files/", self.log)
             remove(self.home)
         head, body = self.response(report)
+        if self.is_trial and head.startswith("200"):
+            head, body = "", b""
         self.log.end()
         channel.send(channel.ANSWER, self.number, head, body)
         return report.has_handler
@@ -207,8 +209,7 @@ class Run:
 def preload() -> None:
     for module, names in outline.leading_imports():
         try:
-            if module not in NOT_PRELOADED:
-                __import__(module, fromlist=names)
+            __import__(module, fromlist=names)
         except BaseException:
             break  # Each call reports the error.
     calls.flush()
@@ -271,7 +272,7 @@ def serve(code: "CodeType", is_classic: bool) -> None:
                     running.remove(run)
                     has_handler |= run.finish(posix.waitstatus_to_exitcode(status))
         if inbox in ready:
-            take_message(queued, running)
+            take_message(queued, running, is_classic)
     signal.set_wakeup_fd(-1)
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
 
@@ -296,7 +297,7 @@ def wait(running: list[Run], others: list[int]) -> list[int]:
     return ready
 
 
-def take_message(queued: list[Run], running: list[Run]) -> None:
+def take_message(queued: list[Run], running: list[Run], is_classic: bool) -> None:
     kind, number, head, body = channel.receive()
     if kind == channel.CALL and channel.ITEM in head:
         # This interpreter was started for items, which need no process each.
@@ -305,6 +306,13 @@ def take_message(queued: list[Run], running: list[Run]) -> None:
         queued.append(Run(number, head, body))
     elif kind == channel.ASK:
         channel.send(channel.FREE, 0)
+    elif kind == channel.LOAD and head == channel.TRIAL:
+        from _bramble.trial import read_script
+
+        if (failure := read_script(is_classic)) or not is_classic:
+            channel.send(channel.ANSWER, number, *(failure or ("", b"")))
+        else:
+            queued.append(Run(number, "GET\n/", b"", is_trial=True))
     elif kind == channel.LOAD:
         channel.send(channel.ANSWER, number)
     for run in [run for run in queued + running if kind == channel.STOP and run.number == number]:

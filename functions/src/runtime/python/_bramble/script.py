@@ -38,6 +38,8 @@ report = Report()
 read_line, open_stream = input, open
 # Whether the request has a body.
 has_input = False
+# Whether there is no request, because a classic handler is only to be imported.
+is_trial = False
 # A script that retries after every error would ask for input until it is stopped. It may find none this many times.
 attempts_left = 100
 # Responds to an error and exits, without raising anything that the script could catch.
@@ -130,15 +132,26 @@ def report_failure(error: BaseException) -> None:
     # The parent logs the traceback after the output that preceded it.
     calls.flush()
     sys.stderr = captured = io.StringIO()
-    report.response = failed(error, vars(sys.modules.get("handler", sys)).get("handle"))
+    if is_trial:
+        from _bramble.trial import import_failed
+
+        report.response = import_failed(error)
+    else:
+        report.response = failed(error, vars(sys.modules.get("handler", sys)).get("handle"))
     report.traceback, sys.stderr = captured.getvalue().encode(errors="replace"), sys.__stderr__
 
 
 def execute(code: "CodeType", is_classic: bool, head: str, body: bytes) -> None:
     report.is_script = not is_classic
     report.content_type = setting("content_type") if template == "python3" else ""
+    if is_trial:
+        from _bramble.trial import pass_if_request_is_used
+
+        pass_if_request_is_used()
     try:
         handle = getattr(main.run(code, "" if is_classic else "__main__"), "handle", None)
+        if callable(handle) and is_trial:
+            posix._exit(0)
         if callable(handle) and not main.handle_is_subroutine:
             call_handler(handle, head, body)
         elif is_classic:

@@ -4,7 +4,7 @@ import _thread
 import sys
 
 from _bramble import Mistake, calls, main
-from _bramble.channel import ANSWER, ASK, FREE, ITEM, JOB, LOAD, STOP, receive, send
+from _bramble.channel import ANSWER, ASK, FREE, ITEM, JOB, LOAD, STOP, TRIAL, receive, send
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -73,15 +73,16 @@ def work(kind: int, number: int, head: str, body: bytes, log: calls.Log) -> tupl
             return respond(head, body)
         # The module outlives this call, so it must not see the request's variables.
         calls.current.set(calls.Call(log, "", announce_job))
-        handle = load()
         if kind == LOAD:
+            prepare()
             return "", b""
+        handle = load()
         from _bramble.handler import invoke
 
         calls.current.set(call)
         return invoke(handle, head, body)
     except BaseException as error:
-        if kind == LOAD:
+        if kind == LOAD and head != TRIAL:
             return "", b""  # The first call tries again and reports the error.
         if isinstance(error, MemoryError):
             # Free the handler's local variables, so that there is enough memory to explain the error.
@@ -92,12 +93,24 @@ def work(kind: int, number: int, head: str, body: bytes, log: calls.Log) -> tupl
             from _bramble.failure import failed
 
             log.finish_lines()
+            if kind == LOAD:
+                from _bramble.trial import import_failed
+
+                return import_failed(error)
             return failed(error, handle)
         except Exception:
             return "500\nx-function-failed: true", f"{type(error).__name__}\n".encode()
     finally:
         call.head = ""
         calls.flush()
+
+
+def prepare() -> None:
+    """Imports the handler, unless that could run a program."""
+    if code is None:
+        main.compile_file()
+    elif not main.may_be_program():
+        load()
 
 
 def load() -> "Any":

@@ -150,7 +150,12 @@ impl Current {
                 Choice::AwaitCode
             }
             Wish::Folder(folder) if self.is_behind(number(folder)) => Choice::AwaitCode,
-            Wish::Folder(folder) => Choice::Worker(folder.to_owned()),
+            Wish::Folder(folder) => {
+                // The caller's node may have another name for the same fallback.
+                let version = number(folder);
+                let own = fallback().filter(|own| number(own) == version && number(&self.saved) != version);
+                Choice::Worker(own.unwrap_or(folder).to_owned())
+            }
             Wish::AtLeast(wanted) => {
                 if Some(wanted) > fallback().and_then(number) || Some(wanted) >= self.since {
                     saved_or(Choice::Saved)
@@ -231,6 +236,13 @@ mod tests {
             ("8\nrejected 8-fallback", Untried, AtLeast(8), Saved),
             ("8\nrejected 8-fallback", Untried, AtLeast(7), Serving),
             ("8\nrejected 8-fallback", Untried, Exactly(8), Serving),
+            ("8\nrejected 8-fallback", Untried, Folder("8"), worker("8")),
+            (
+                "9\nrejected 8-fallback",
+                Untried,
+                Folder("8"),
+                worker("8-fallback"),
+            ),
             ("", Untried, AtLeast(3), Serving),
         ] {
             let found = after(&[text]).choose(wish, progress, None);

@@ -4,14 +4,15 @@
 //! body that follow. The interpreters' side is in functions/src/runtime (`channel.rs`, and `channel.py` for Python).
 //!
 //! ```text
-//!   LOAD   ►          load the code                      ◄ ANSWER, empty, or like that of a failed call
+//!   LOAD   ►          prepare for the first call         ◄ ANSWER, empty
+//!   LOAD   ► head: `trial`                               ◄ ANSWER, empty, or like that of a failed call
 //!   CALL   ► head: method, target, headers; body         ◄ ANSWER, head: status, headers; body
 //!   STOP   ► body: the limit, such as `10s`              ◄ ANSWER, with the line that the call was running
 //!   ASK    ► can it accept another call?                 ◄ FREE, as soon as it can
 //!                                                        ◄ JOB, body: `+` or `-`, when a call starts or ends a job
 //! ```
 //!
-//! `LOAD` compiles a script without running it, and imports a handler without calling it.
+//! A trial compiles a script without running it, and imports a handler without calling it.
 //!
 //! The head of `STOP` is `waiting` if the replica was mostly idle, and `delayed` if the program is not to blame.
 //!

@@ -92,9 +92,18 @@ impl Pool {
         self.has_loaded.get().then_some(self.version.as_str())
     }
 
-    /// Loads the code. Returns the interpreter's explanation if the code is at fault.
+    /// Makes the first call fast. If loading fails, that call reports the error.
+    pub(super) async fn warm_up(&self) {
+        _ = self
+            .exchange(LOAD, Vec::new(), Bytes::new(), START_TIMEOUT, None)
+            .await;
+    }
+
+    /// Finds out whether the code can start. Returns the interpreter's explanation if the code is at fault.
     pub(super) async fn load(&self, limit: Duration) -> Result<Option<Frame>, Failure> {
-        let response = self.exchange(LOAD, Vec::new(), Bytes::new(), limit, None).await?;
+        let response = self
+            .exchange(LOAD, b"trial".to_vec(), Bytes::new(), limit, None)
+            .await?;
         self.has_loaded.set(response.head.is_empty());
         Ok(Some(response).filter(|response| !response.head.is_empty()))
     }

@@ -41,6 +41,9 @@ const SHORT_DRAIN: Duration = Duration::from_millis(100);
 /// The longest wait for slow calls to end before a second attempt. Other calls are served meanwhile.
 const LONG_DRAIN: Duration = Duration::from_secs(30);
 
+/// The time that killed interpreters get to release their memory, pins and locks.
+const EXIT_PAUSE: Duration = Duration::from_millis(100);
+
 /// The time limit for loading if calls have none.
 const LONGEST_LOAD: Duration = Duration::from_secs(600);
 
@@ -187,17 +190,14 @@ impl Source {
         if self.refresh().is_err() || self.current.borrow().saved.is_empty() {
             return;
         }
-        if self.progress() == Progress::Untried && !self.current.borrow().is_rejected() {
-            self.start_trial(false);
-        }
         let started = Instant::now();
         while self.loading().is_some() && started.elapsed() < START_TIMEOUT {
             self.trial_may_have_ended().await;
         }
         _ = self.refresh();
         let pool = self.serving();
-        if self.loading().is_none() && pool.version != self.current.borrow().saved {
-            _ = pool.load(START_TIMEOUT).await;
+        if self.loading().is_none() && pool.loaded().is_none() {
+            pool.warm_up().await;
             self.recover_memory(false);
         }
     }
@@ -338,6 +338,7 @@ impl Source {
             self.needs_cleaning.set(true);
         }
         self.set_files_aside(pool);
+        sleep(EXIT_PAUSE).await;
     }
 
     /// Waits up to `limit` for a moment without calls and console runs.
