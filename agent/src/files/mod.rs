@@ -36,14 +36,18 @@ pub(crate) use follow::{FunctionFiles, Needed};
 pub use keeper::RunFileSaver;
 pub(crate) use store::Store;
 
-/// Returns the directory for this `kind` of files on `node`. The directory is on an in-memory file system if one is
-/// available.
-fn in_memory(node: NodeId, kind: &str) -> PathBuf {
+/// Returns the directory for this `kind` of files on `node`.
+fn home_of(node: NodeId, kind: &str) -> PathBuf {
+    in_memory(node).join(format!("{kind}{HOME_SUFFIX}"))
+}
+
+/// Returns the directory for the files of replicas on `node`. It is on an in-memory file system if one is available.
+pub(crate) fn in_memory(node: NodeId) -> PathBuf {
     let in_memory = [Path::new("/run"), Path::new("/dev/shm")];
     let usable = |base: &&Path| rustix::fs::access(*base, rustix::fs::Access::WRITE_OK).is_ok();
     let base = in_memory.into_iter().find(usable);
     let base = base.map_or_else(std::env::temp_dir, Path::to_path_buf);
-    base.join(format!("bramble-{node}/{kind}{HOME_SUFFIX}"))
+    base.join(format!("bramble-{node}"))
 }
 
 /// Returns the sandboxes' directory, which is a sibling of `home`. Sandboxes mirror the function files in `home`.

@@ -21,7 +21,7 @@ use api::{
 use super::{
     FunctionFiles, Needed, Store,
     follow::{Kind, Shortfall},
-    in_memory, masks,
+    home_of, masks,
     store::Target,
 };
 use crate::{
@@ -53,7 +53,7 @@ pub(crate) type Secrets = FunctionFiles<SecretFiles>;
 
 /// Returns the directory that holds the secrets of the functions on `node`.
 pub fn home(node: NodeId) -> PathBuf {
-    in_memory(node, "secrets")
+    home_of(node, "secrets")
 }
 
 /// Returns the secrets that the desired replicas use.

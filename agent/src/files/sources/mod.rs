@@ -28,7 +28,7 @@ use super::{
     FunctionFiles, Needed, Store,
     data::Cache,
     follow::{Kind, Shortfall},
-    in_memory, leader,
+    home_of, leader,
     packages::{self, Installer},
     store::Target,
 };
@@ -87,7 +87,7 @@ enum Problem {
 
 /// Returns the directory that holds the source code of the functions on `node`.
 pub fn home(node: NodeId) -> PathBuf {
-    in_memory(node, "sources")
+    home_of(node, "sources")
 }
 
 /// Returns the code that the desired replicas need.

@@ -65,8 +65,8 @@ impl Change<'_> {
     pub(crate) fn begin_trial(&mut self, before: &Function, evidence: Option<Evidence>) {
         let name = &before.spec.name;
         // A task's starter code may be broken on purpose, and its teacher's files must not outlast it.
-        let mut both = self.state.function(name).into_iter().chain([before]);
-        let has_task = both.any(|function| self.state.is_task(&function.spec));
+        let is_task = |function: &Function| self.state.is_task(&function.spec);
+        let has_task = is_task(before) || self.state.function(name).is_some_and(is_task);
         let Some(after) = self.state.functions.get_mut(name).map(Arc::make_mut) else {
             return;
         };
