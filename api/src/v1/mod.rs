@@ -70,8 +70,8 @@ pub use nodes::{
 pub use packages::{NewPackageIndex, PackageIndex, Python, Wheel};
 pub use pictures::{Picture, PicturePrompt, Pictures, PicturesNeeded};
 pub use queue::{
-    CallCounts, CallSelection, CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, RetriedCalls,
-    Trigger,
+    CallCounts, CallOrigin, CallSelection, CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest,
+    RetriedCalls, ScheduledResult, ScheduledRun, Trigger,
 };
 pub use replacements::{
     Adopt, ReplacedApp, ReplacedFunction, Replacement, ReplacementCandidate, ReplacementStep, RescueKind,

@@ -28,12 +28,12 @@ pub struct Trigger {
     #[serde(flatten, with = "i18n::notice")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub notice: Option<Message>,
-    /// The triggered runs that the current leader was unable to queue, if any.
+    /// The messages and events that the current leader was unable to queue, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<DroppedRuns>,
 }
 
-/// Scheduled runs, MQTT messages and events for which no call was queued.
+/// MQTT messages and events for which no call was queued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DroppedRuns {
     /// The number of dropped runs.
@@ -44,6 +44,88 @@ pub struct DroppedRuns {
     #[serde(flatten, with = "i18n::reason")]
     #[schemars(!flatten, with = "Message")]
     pub reason: Message,
+}
+
+/// One scheduled run, or consecutive runs that were skipped or missed for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduledRun {
+    /// The time when the run was due.
+    pub due: String,
+    /// The number of runs that this entry stands for. At most 1000 are counted after an outage.
+    pub count: u32,
+    /// The time when the last of them was due, if there are several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_due: Option<String>,
+    /// The time when the latest attempt started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started: Option<String>,
+    /// How long that attempt took, if known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
+    /// The result.
+    pub result: ScheduledResult,
+    /// The reason for any result other than `running` and `succeeded`.
+    #[serde(flatten, with = "i18n::reason")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub reason: Option<Message>,
+    /// The status of the function's response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    /// The number of attempts so far.
+    pub attempts: u32,
+    /// Whether another attempt will follow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub will_retry: bool,
+    /// The explanation of a failure, such as the line in the source code.
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub error: Option<Message>,
+    /// The end of the run's log.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub log: String,
+    /// The end of the response, if it is text. For a script, this is what it printed.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub response: String,
+    /// Whether the error, the log and the response are hidden. They are hidden from users who lack permission to change
+    /// the function.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub redacted: bool,
+}
+
+/// The result of a scheduled run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ScheduledResult {
+    /// The run is going.
+    Running,
+    /// The function responded with a status below 400.
+    Succeeded,
+    /// The function responded with an error.
+    Failed,
+    /// The run reached its time limit.
+    TimedOut,
+    /// The response was lost, so the function may or may not have finished.
+    Unknown,
+    /// The function certainly did not run.
+    NotStarted,
+    /// The run was not made, because of an earlier run.
+    Skipped,
+    /// The run was not made, because its time had passed.
+    Missed,
+}
+
+/// What queued a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CallOrigin {
+    /// A request to `/async-function/…`.
+    Request,
+    /// The result of another queued call.
+    Callback,
+    /// An MQTT message.
+    Mqtt,
+    /// One of the bramble's events.
+    Event,
 }
 
 /// One queued call or dead letter in GET `/api/v1/calls`.
@@ -57,6 +139,9 @@ pub struct QueuedCall {
     pub function: String,
     /// The time when the call was accepted.
     pub queued_at: String,
+    /// What queued the call, if that was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<CallOrigin>,
     /// The call's state.
     pub state: CallState,
     /// The number of attempts so far.

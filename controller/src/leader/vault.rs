@@ -170,6 +170,11 @@ impl Vault {
 
     /// Masks the current secrets of `function` in the start of a response that it chose, which nodes leave unchanged.
     pub(crate) fn mask(&self, state: &State, function: &api::FunctionName, text: &str) -> String {
+        self.mask_of(state, function).apply(text).into_owned()
+    }
+
+    /// Returns the mask for the current secrets of `function`.
+    pub(crate) fn mask_of(&self, state: &State, function: &api::FunctionName) -> gateway::Mask {
         let names = state
             .function(function)
             .into_iter()
@@ -178,7 +183,7 @@ impl Vault {
             let name = SecretName::new(function.namespace(), name);
             self.open(state, &name).ok().flatten()
         });
-        gateway::Mask::new(values).apply(text).into_owned()
+        gateway::Mask::new(values)
     }
 
     /// Decrypts a value that was encrypted for this `purpose`.

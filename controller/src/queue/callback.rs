@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Message, ToMessage, message};
+use api::{FunctionName, Message, ToMessage, message, v1::CallOrigin};
 use bytes::Bytes;
 use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
@@ -269,7 +269,8 @@ impl Queue {
                 "the gateway only accepts results at /function/NAME"
             )
         })?;
-        let call = QueuedCall::new(super::http::call_id(&headers), function);
+        let call =
+            QueuedCall::new(super::http::call_id(&headers), function).with_origin(CallOrigin::Callback);
         let request = StoredRequest {
             path,
             headers,

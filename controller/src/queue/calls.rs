@@ -139,6 +139,7 @@ impl<'a> CallEntry<'a> {
             id: self.call.id.clone(),
             function: self.call.function.to_string(),
             queued_at: self.batch.at.to_rfc3339(),
+            origin: self.call.origin,
             state: self.state,
             attempts: attempts.count,
             reason: self.call.failure().unwrap_or_default(),

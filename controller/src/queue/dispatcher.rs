@@ -193,11 +193,15 @@ async fn make_call(queue: &Queue, number: u64) -> TaskResult {
     };
     *request.headers_mut() = stored.headers;
     let caller = request.headers_mut().remove(EGRESS_OWNER);
+    let is_scheduled = stored.callers.caller.as_deref() == Some("trigger:cron");
     if let Some(admitted) = stored.callers.caller {
         request.extensions_mut().insert(Admitted(admitted));
     }
     let started = Instant::now();
     let response = queue.gateway.invoke_queued(request, RESPONSE_TIMEOUT).await;
+    if is_scheduled && !gateway::was_not_run(response.status(), response.headers()) {
+        queue.dispatcher().record_scheduled_run(number);
+    }
     let outcome = AttemptResponse {
         status: response.status().as_u16(),
         by_gateway: response.headers().contains_key(BY_GATEWAY),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::v1::CallOrigin;
 use bytes::Bytes;
 use cluster::queue::events::{Batch, Call, LoopGuard, plan};
 use futures_util::future::join_all;
@@ -12,7 +13,7 @@ use super::{
     Queue,
     intake::QueueError,
     requests::to_file,
-    schedules::{event_headers, triggered_call},
+    triggers::{event_headers, triggered_call},
 };
 use crate::leader::LeaderTask;
 
@@ -87,12 +88,9 @@ async fn commit(queue: &Queue, batch: &Batch) -> Result<bool, QueueError> {
     let prepare = |call: &Call| {
         let mut headers = event_headers("event-connector", call.kind().name());
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        triggered_call(
-            queue,
-            &call.function,
-            headers,
-            &Bytes::copy_from_slice(&call.body),
-        )
+        let body = Bytes::copy_from_slice(&call.body);
+        let (call, request) = triggered_call(queue, &call.function, headers, &body);
+        (call.with_origin(CallOrigin::Event), request)
     };
     let (calls, requests): (Vec<_>, Vec<_>) = batch.calls.iter().map(prepare).unzip();
     let (file, bytes) = if requests.is_empty() {

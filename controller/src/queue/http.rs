@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::{FunctionName, Message, ToMessage, message};
+use api::{FunctionName, Message, ToMessage, message, v1::CallOrigin};
 use axum::{
     Extension,
     body::Bytes,
@@ -139,7 +139,7 @@ async fn enqueue(
         )
             .into_response());
     }
-    let call = QueuedCall::new(call_id(&response_headers), function);
+    let call = QueuedCall::new(call_id(&response_headers), function).with_origin(CallOrigin::Request);
     let request = StoredRequest {
         path,
         headers,

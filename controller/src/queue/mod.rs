@@ -3,13 +3,16 @@
 //! ```text
 //! POST /async-function/… ─► intake ─► files of a majority of the controllers ─► Raft ─► 202
 //!                                                                                │
-//!      a schedule, or MQTT ─► schedules, mqtt ─► intake          the leader's dispatcher ─► the gateway ─► a replica
+//!          an MQTT message ─► mqtt ─► triggers ─► intake         the leader's dispatcher ─► the gateway ─► a replica
 //!                                                                                │
 //!                                              the result to `X-Callback-Url` ◄──┘
 //! ```
 //!
 //! `files` and `requests` store the requests on the card, [`crate::mirror`] keeps them on every controller, and [`mod@backup`]
 //! includes them in backups. `events` queues calls for the bramble's own events.
+//!
+//! Scheduled runs are not queued. `schedules` carries out the decisions of `cluster::queue::runs`, and `runs` makes the
+//! calls and serves their history.
 
 mod backup;
 mod bulk;
@@ -26,11 +29,13 @@ mod intake;
 mod mqtt;
 mod requests;
 mod results;
+mod runs;
 mod schedules;
+mod triggers;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use cluster::queue::{Dispatcher, triggers};
+use cluster::queue::{Dispatcher, runs::Runner, triggers::Memory};
 use gateway::Gateway;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::sleep};
@@ -47,7 +52,6 @@ use crate::{
 use events::EventRelay;
 use files::Files;
 use intake::Intake;
-use schedules::Scheduler;
 
 pub(crate) use backup::located_calls;
 pub use egress::{EGRESS_OWNER, UNKNOWN_CALLER};
@@ -77,7 +81,9 @@ pub(crate) struct Queue {
     /// Wakes the dispatcher's loop when a user asks for delayed calls to be retried now.
     delays_ended: Arc<Notify>,
     /// The leader's record of schedules and the MQTT connection.
-    triggers: Arc<Mutex<triggers::Memory>>,
+    triggers: Arc<Mutex<Memory>>,
+    /// This controller's part in scheduled runs. Lock it before `triggers`.
+    runner: Arc<Mutex<Runner>>,
     /// Publishes the MQTT messages of functions.
     outbox: mqtt::Outbox,
 }
@@ -105,6 +111,7 @@ impl Queue {
             dispatcher: Arc::default(),
             delays_ended: Arc::default(),
             triggers: Arc::default(),
+            runner: Arc::new(Mutex::new(Runner::new(fastrand::u32(..)))),
             outbox: mqtt::Outbox::default(),
         }
     }
@@ -113,7 +120,13 @@ impl Queue {
     pub(crate) fn routes(&self) -> Vec<Route> {
         bind(
             self,
-            [calls::routes(), bulk::routes(), http::routes(), mqtt::routes()],
+            [
+                calls::routes(),
+                bulk::routes(),
+                http::routes(),
+                mqtt::routes(),
+                runs::routes(),
+            ],
         )
     }
 
@@ -125,13 +138,18 @@ impl Queue {
     /// Runs the queue until `stop` is cancelled. Calls and messages in progress are then finished, so that the next leader does not
     /// repeat them.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
-        let draining = async { tokio::join!(dispatcher::run(self, stop), mqtt::run(self, stop)) };
+        let draining = async {
+            tokio::join!(
+                dispatcher::run(self, stop),
+                mqtt::run(self, stop),
+                schedules::run(self, stop)
+            )
+        };
         let others = async {
             tokio::join!(
                 intake::run(self),
                 mirror::run(&self.bramble, self),
                 self.outbox.run(),
-                stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Scheduler(self))),
                 stop.run_until_cancelled(run_while_leading(&self.bramble, stop, EventRelay::new(self))),
             )
         };
@@ -150,7 +168,7 @@ impl Queue {
         self.dispatcher.lock()
     }
 
-    pub(crate) fn triggers(&self) -> MutexGuard<'_, triggers::Memory> {
+    pub(crate) fn triggers(&self) -> MutexGuard<'_, Memory> {
         self.triggers.lock()
     }
 }

@@ -143,7 +143,7 @@ fn a_corrupt_queued_request_is_fetched_from_another_controller() {
     assert!(nodes.log(leader).contains("cannot read a file of queued calls"));
 }
 
-/// Counts the distinct scheduled runs.
+/// Counts the scheduled runs, and checks that none was repeated.
 fn scheduled_runs(nodes: &Nodes) -> usize {
     let mut received = nodes.received();
     received.retain(|call| {
@@ -151,8 +151,8 @@ fn scheduled_runs(nodes: &Nodes) -> usize {
             .get("x-topic")
             .is_some_and(|topic| topic == "cron-function")
     });
-    // Deduplicate by call id, because a call that was in flight when the leader failed is retried.
     let runs: BTreeSet<_> = received.iter().map(|call| &call.headers["x-call-id"]).collect();
+    assert_eq!(runs.len(), received.len());
     runs.len()
 }
 

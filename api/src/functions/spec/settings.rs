@@ -14,7 +14,7 @@ use crate::{
     message,
     nodes::devices,
     protection,
-    queue::{events, schedule::MISSED_RUNS},
+    queue::{events, runs, schedule::MISSED_RUNS},
     suggest::nearest,
 };
 
@@ -48,9 +48,10 @@ const LABELS: [(&str, Format); 10] = [
     (PUBLIC, Format::Boolean),
 ];
 
-const ANNOTATIONS: [(&str, Format); 8] = [
+const ANNOTATIONS: [(&str, Format); 9] = [
     (super::TASK, Format::Boolean),
     (MISSED_RUNS, Format::MissedRuns),
+    (runs::OVERLAP, Format::Boolean),
     (USER, Format::Count),
     (health_check::ANNOTATION, Format::Boolean),
     ("com.openfaas.retry.attempts", Format::Count),

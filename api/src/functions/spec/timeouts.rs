@@ -48,6 +48,12 @@ impl FunctionSpec {
         read_limit(&self.env, "exec_timeout")
     }
 
+    /// Returns the longest that a call can take by the deployment's `exec_timeout` and `write_timeout`, if it sets either.
+    pub fn own_time_limit(&self) -> Option<Duration> {
+        let write = read_limit(&self.env, "write_timeout");
+        self.exec_timeout().into_iter().chain(write).min()
+    }
+
     /// Returns the timeouts for an image that sets none.
     pub fn timeouts(&self) -> Timeouts<'_> {
         self.timeouts_in(&NO_VARIABLES)

@@ -3,7 +3,7 @@
 
 use super::{FunctionSpec, SpecError};
 use crate::queue::{
-    events,
+    events, runs,
     schedule::{self, Schedule, ScheduleError},
     topic::{self, TopicError},
 };
@@ -46,6 +46,12 @@ impl FunctionSpec {
             .schedule_annotation()
             .filter(|_| !self.has_dormant_schedule())?;
         Schedule::parse(text).ok()
+    }
+
+    /// Whether a scheduled run may start while earlier ones are still going.
+    pub fn allows_overlapping_runs(&self) -> bool {
+        let value = self.annotations.get(runs::OVERLAP);
+        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
     /// Checks that the function's schedule, if it has one, can run.
@@ -133,6 +139,7 @@ mod tests {
             ("schedule", "@daily; 0 0 30 2 *", "`0 0 30 2 *` never runs"),
             ("schedule", &"@daily;".repeat(101), "100 rules"),
             ("bramble.missed-runs", "all", "once or skip"),
+            ("bramble.overlapping-runs", "allow", "true or false"),
             ("topic", "a\tb", r"a\tb contains a character"),
             ("topic", "ok,a\0", "contains a character"),
             ("topic", "a\u{86}b", "contains a character"),

@@ -144,9 +144,13 @@ impl Change<'_> {
         self.forget_subscriber(name);
         self.remove_drafts(name, |_| true);
         let queue = &self.state.queue;
-        if queue.fired.contains_key(name) || queue.restoring.contains_key(name) {
+        if queue.fired.contains_key(name)
+            || queue.runs.contains_key(name)
+            || queue.restoring.contains_key(name)
+        {
             let queue = self.queue();
             queue.fired.remove(name);
+            queue.runs.remove(name);
             queue.restoring.remove(name);
         }
         let replicas: Vec<_> = self.state.replicas_of(name).map(|(id, _)| id).collect();

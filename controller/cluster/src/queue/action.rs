@@ -1,4 +1,4 @@
-//! The actions that change queued calls and MQTT subscriptions.
+//! The actions that change queued calls, scheduled runs and MQTT subscriptions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,16 +7,16 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, Timestamp, i18n};
+use api::{FunctionName, Message, Revision, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    queue::QueuedCall,
+    queue::{QueuedCall, runs::RunChanges},
     roles::{Permission, Requirement},
     state::{State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal},
 };
 
-/// A change to queued calls and MQTT subscriptions.
+/// A change to queued calls, scheduled runs and MQTT subscriptions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QueueAction {
@@ -59,6 +59,13 @@ pub enum QueueAction {
         /// The numbers of the calls.
         calls: BTreeSet<u64>,
     },
+    /// Record the starts and results of scheduled runs, and the runs that were passed over.
+    RecordRuns {
+        /// The revision that the records are based on. The action is refused if one of the histories is newer.
+        seen: Revision,
+        /// The changes for each function.
+        of: BTreeMap<FunctionName, RunChanges>,
+    },
     /// Store the state of the MQTT broker session, so that the next leader can resume it.
     RecordMqtt {
         /// The complete session state, which replaces the stored one.
@@ -98,6 +105,7 @@ impl FeatureAction for QueueAction {
             }
             Self::SettleCalls { done, failed } => change.settle_calls(&done, failed),
             Self::RetryCalls { calls } => change.retry_calls(&calls),
+            Self::RecordRuns { seen, of } => change.record_runs(seen, of)?,
             Self::RecordMqtt { record } => change.state.mqtt = Some(record),
         }
         Ok(())
@@ -113,14 +121,17 @@ impl FeatureAction for QueueAction {
                 Requirement::functions_in(done.iter().chain(failed.keys()).filter_map(namespace_of))
             }
             Self::RetryCalls { calls } => Requirement::functions_in(calls.iter().filter_map(namespace_of)),
-            Self::QueueEvents { .. } | Self::RecordMqtt { .. } => {
+            Self::QueueEvents { .. } | Self::RecordRuns { .. } | Self::RecordMqtt { .. } => {
                 Requirement::global(Permission::ChangeNodes)
             }
         }
     }
 
     fn takes_space(&self) -> bool {
-        matches!(self, Self::QueueCalls { .. } | Self::QueueEvents { .. })
+        matches!(
+            self,
+            Self::QueueCalls { .. } | Self::QueueEvents { .. } | Self::RecordRuns { .. }
+        )
     }
 }
 
@@ -138,6 +149,7 @@ impl fmt::Display for QueueAction {
                 )
             }
             Self::RetryCalls { calls } => write!(f, "retry {} queued calls", calls.len()),
+            Self::RecordRuns { of, .. } => write!(f, "record the scheduled runs of {} functions", of.len()),
             Self::RecordMqtt { .. } => f.write_str("record the MQTT subscriptions"),
         }
     }

@@ -71,7 +71,7 @@ impl Change<'_> {
     pub(crate) fn retry_calls(&mut self, numbers: &BTreeSet<u64>) {
         self.queue().retries += 1;
         for number in numbers {
-            self.change_call(*number, |call| Some(QueuedCall::new(call.id, call.function)));
+            self.change_call(*number, |call| Some(QueuedCall { failed: None, ..call }));
         }
     }
 

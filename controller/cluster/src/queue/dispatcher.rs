@@ -4,19 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{FunctionName, leader::sync::CallError, message, v1::CallState};
 
-use super::{AttemptResponse, Queue, QueuedCall, RetryPolicy, Settled, Verdict, slots::Slots};
+use super::{
+    AttemptResponse, Queue, QueuedCall, RetryPolicy, Settled, Verdict,
+    slots::{MAX_RUNNING, Slots, running_share},
+};
 use crate::{
-    access::shares::{Resource, Tier, pool, share},
+    access::shares::{Resource, pool, share},
     state::State,
     time::Moment,
 };
 
 /// The number of concurrent calls per serving replica. It is high enough to trigger autoscaling.
 const PER_REPLICA: usize = 4;
-
-/// The maximum number of concurrent calls in each pool: one for `openfaas-fn`, and one for all other namespaces (see
-/// [`crate::access::shares`]). The leader holds each running call's request in memory.
-const MAX_RUNNING: u64 = 64;
 
 /// A large result counts as several callbacks towards the concurrency limit: one extra for each block of this size. The
 /// leader holds each result in memory until it is delivered.
@@ -50,6 +49,8 @@ pub struct Attempts {
     pub error: Option<CallError>,
     /// When the next attempt is due, if the call is waiting for a retry.
     pub next: Option<Moment>,
+    /// Whether the call is a scheduled run that may have reached its function.
+    has_run_on_schedule: bool,
 }
 
 /// Metrics for one function's queued calls since this leader took over.
@@ -141,11 +142,7 @@ impl Dispatcher {
             // Allow at least one call, to wake a sleeping function.
             let limit = (serving * PER_REPLICA).max(1);
             let namespace = name.namespace();
-            let running_share = match Tier::of(state, namespace) {
-                Tier::Default => MAX_RUNNING,
-                Tier::Ordinary => MAX_RUNNING / 2,
-                Tier::Pupil => MAX_RUNNING / 8,
-            };
+            let running_share = running_share(state, namespace);
             let callback_share = share(state, namespace, Resource::Callbacks);
             while queue.running < limit
                 && running.has_room(namespace, running_share, queue.running == 0)
@@ -194,6 +191,12 @@ impl Dispatcher {
         first.map(|(at, _)| *at).min()
     }
 
+    /// Records that a running call is a scheduled run that may have reached its function, so that it is repeated only if
+    /// the user has asked for retries. Such calls come from backups, and from the previous release.
+    pub fn record_scheduled_run(&mut self, number: u64) {
+        self.attempts.entry(number).or_default().has_run_on_schedule = true;
+    }
+
     /// Records the response to a running call, and returns whether the call is done, will be retried or has failed.
     pub fn record_response(
         &mut self,
@@ -213,7 +216,11 @@ impl Dispatcher {
                 Verdict::Failed(message!("queue.function-missing", "the function does not exist"))
             }
             function => {
-                RetryPolicy::of(function.map(|function| &*function.spec)).evaluate(response, attempts)
+                let mut policy = RetryPolicy::of(function.map(|function| &*function.spec));
+                if record.has_run_on_schedule {
+                    policy = policy.after_scheduled_run();
+                }
+                policy.evaluate(response, attempts)
             }
         };
         let queue = self.queues.entry(name).or_default();

@@ -8,13 +8,14 @@
 //! ```
 //!
 //! The state lists the calls. The controllers store the requests in files, so that snapshots do not rewrite every
-//! body.
+//! body. Scheduled [`runs`] are not queued.
 
 mod action;
 pub(crate) mod apply;
 mod dispatcher;
 pub mod events;
 mod retry;
+pub mod runs;
 mod settled;
 mod slots;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
     FunctionName, Message, Revision, Timestamp, i18n, message::Argument, migrate::without_credentials,
+    v1::CallOrigin,
 };
 use serde::{Deserialize, Serialize};
 
@@ -49,6 +51,9 @@ pub struct Queue {
     /// When each function was last triggered by its schedule, a message or an event.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fired: BTreeMap<FunctionName, Timestamp>,
+    /// Each function's last scheduled runs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) runs: BTreeMap<FunctionName, Arc<runs::RunHistory>>,
     /// Restored functions whose queued calls have not been restored yet, each with the revision of its backup.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) restoring: BTreeMap<FunctionName, Revision>,
@@ -77,6 +82,9 @@ pub struct QueuedCall {
     pub id: String,
     /// The function.
     pub function: FunctionName,
+    /// What queued the call, if that was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<CallOrigin>,
     /// The reason for the failure, if this is a dead letter.
     #[serde(flatten, with = "i18n::failed")]
     pub failed: Option<Message>,
@@ -88,7 +96,17 @@ impl QueuedCall {
         Self {
             id,
             function,
+            origin: None,
             failed: None,
+        }
+    }
+
+    /// Records what queued the call.
+    #[must_use]
+    pub fn with_origin(self, origin: CallOrigin) -> Self {
+        Self {
+            origin: Some(origin),
+            ..self
         }
     }
 

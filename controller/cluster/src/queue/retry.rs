@@ -40,6 +40,8 @@ pub enum Verdict {
 /// How a function's failed calls are retried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
+    /// Whether the function has any of the annotations. Only then is a scheduled run repeated.
+    pub(super) is_requested: bool,
     attempts: u32,
     codes: BTreeSet<u16>,
     min_wait: Duration,
@@ -62,11 +64,20 @@ impl RetryPolicy {
         let max_wait = wait("max_wait").unwrap_or(DEFAULT_MAX_WAIT);
         let min_wait = wait("min_wait").unwrap_or(DEFAULT_MIN_WAIT.min(max_wait));
         Self {
+            is_requested: ["attempts", "codes", "min_wait", "max_wait"]
+                .into_iter()
+                .any(|key| annotation(key).is_some()),
             attempts: attempts.unwrap_or(DEFAULT_ATTEMPTS).max(1),
             codes: codes.unwrap_or_else(|| DEFAULT_CODES.into()),
             min_wait,
             max_wait: max_wait.max(min_wait),
         }
+    }
+
+    /// Returns the policy for a scheduled call that may have reached its function.
+    pub(super) fn after_scheduled_run(self) -> Self {
+        let attempts = if self.is_requested { self.attempts } else { 1 };
+        Self { attempts, ..self }
     }
 
     /// Decides whether a call is done, is retried or has failed, given the response to attempt number `attempts`.

@@ -1,12 +1,25 @@
-//! Divides the concurrency limits for queued calls and for callbacks among namespaces.
+//! Divides the concurrency limits for queued calls, callbacks and scheduled runs among namespaces.
 
 use std::collections::BTreeMap;
 
 use api::ids::DEFAULT_NAMESPACE;
 
-use crate::state::State;
+use crate::{access::shares::Tier, state::State};
 
-/// Counts each namespace's use of one concurrency limit: either running calls or callbacks.
+/// The maximum number of concurrent calls in each pool: one for `openfaas-fn`, and one for all other namespaces (see
+/// [`crate::access::shares`]). The leader holds each running call's request in memory.
+pub(super) const MAX_RUNNING: u64 = 64;
+
+/// Returns the number of calls that may run at once in `namespace`.
+pub(super) fn running_share(state: &State, namespace: &str) -> u64 {
+    match Tier::of(state, namespace) {
+        Tier::Default => MAX_RUNNING,
+        Tier::Ordinary => MAX_RUNNING / 2,
+        Tier::Pupil => MAX_RUNNING / 8,
+    }
+}
+
+/// Counts each namespace's use of one concurrency limit.
 #[derive(Debug)]
 pub(super) struct Slots<'a> {
     state: &'a State,

@@ -8,7 +8,7 @@ use api::{FunctionSpec, encoding::versioned::Versioned};
 
 use crate::{
     AccessAction, Action, AppAction, BackupAction, Command, EarlierFilesAction, FallbackAction,
-    FunctionAction, LeaderAction, LessonAction, State,
+    FunctionAction, LeaderAction, LessonAction, QueueAction, State,
     access::namespaces::Namespace,
     apps::{AppChange, Outline, update::Update},
     backup::Item,
@@ -69,6 +69,7 @@ impl Action {
                 | FallbackAction::JudgeUpdate { proven: Some(_), .. },
             )
             | Self::Version(_)
+            | Self::Queue(QueueAction::RecordRuns { .. })
             | Self::Lesson(
                 LessonAction::UseDevice { .. }
                 | LessonAction::LockDevices { .. }
@@ -123,6 +124,7 @@ impl State {
             || outlines.any(is_new_outline)
             || self.retained.has_complete_rules()
             || self.settings.https.only_pending
+            || !self.queue.runs.is_empty()
     }
 }
 

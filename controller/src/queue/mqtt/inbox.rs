@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{message::Message, packets::MAX_IN_FLIGHT, with_session};
-use crate::queue::{Queue, intake::QueueError, schedules::queue_event};
+use crate::queue::{Queue, intake::QueueError, triggers::queue_message};
 
 /// The number of calls that are queued concurrently for one message.
 const CONCURRENT_CALLS: usize = 4;
@@ -119,7 +119,7 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth
         if let Some(depth) = depth {
             headers.insert(DEPTH, u16::from(depth).into());
         }
-        match queue_event(queue, &function, headers, &message.payload, fired).await {
+        match queue_message(queue, &function, headers, &message.payload, fired).await {
             Ok(()) => {
                 let mut memory = queue.triggers();
                 return memory.note_message(&queue.bramble.state(), &function, clock.wall());

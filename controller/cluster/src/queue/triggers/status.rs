@@ -32,7 +32,7 @@ pub struct Memory {
 pub(super) struct Runs {
     /// Distinguishes the function from an earlier one with the same name.
     created: Timestamp,
-    /// The last scheduled run that was dropped.
+    /// The last scheduled run that was skipped or missed.
     pub(super) skipped: Option<Timestamp>,
     /// When an MQTT message or an event last triggered the function.
     message: Option<Timestamp>,
@@ -51,7 +51,7 @@ impl Memory {
         self.runs_mut(state, name).message = Some(now);
     }
 
-    /// Counts a run for which no call could be queued.
+    /// Counts a message or an event for which no call could be queued.
     pub fn note_dropped(
         &mut self,
         state: &State,
@@ -67,15 +67,9 @@ impl Memory {
         });
     }
 
-    /// Counts a scheduled run for which no call could be queued. The schedule continues with the next run.
-    pub fn note_skipped(
-        &mut self,
-        state: &State,
-        name: &FunctionName,
-        due: Timestamp,
-        reason: impl Into<Message>,
-    ) {
-        self.note_dropped(state, name, due, reason);
+    /// Records that the run at `due` has been dealt with, although the state may not say so yet. The schedule continues
+    /// with the next run.
+    pub(crate) fn note_handled(&mut self, state: &State, name: &FunctionName, due: Timestamp) {
         self.runs_mut(state, name).skipped = Some(due);
     }
 
@@ -152,7 +146,17 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     if let Some(suspension) = state.suspension(name) {
         found.problems.push(suspension.message());
     }
-    let last = state.queue().fired(name).max(runs.and_then(|runs| runs.message));
+    // The time in `fired` may be that of a skipped run.
+    let last = match state
+        .queue()
+        .runs
+        .get(name)
+        .filter(|_| spec.schedule_annotation().is_some())
+    {
+        Some(history) => history.last_started(),
+        None => state.queue().fired(name),
+    };
+    let last = last.max(runs.and_then(|runs| runs.message));
     let by = found.by.into_iter().reduce(|schedule, topics| {
         message!(
             "triggers.by-both",

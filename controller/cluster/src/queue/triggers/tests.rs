@@ -250,20 +250,25 @@ fn unsynchronised_clock_is_reported_only_for_time_of_day_schedules() {
 }
 
 #[test]
-fn schedule_continues_after_a_run_is_dropped() {
-    for schedule in [r#""schedule":"@every 1m""#, r#""schedule":"* * * * *""#] {
-        let (state, mut memory) = (with_bell(schedule), Memory::default());
-        for second in 0..150 {
-            let now = at(NOON).after(Duration::from_secs(second));
-            for (name, time) in due(&state, &memory, now, "UTC").runs {
-                memory.note_skipped(&state, &name, time, "full".to_owned());
-            }
-        }
-        let shown = trigger(&state, &memory, &name("bell"), clock("2026-12-18T12:02:30Z")).unwrap();
-        let dropped = shown.dropped.unwrap();
-        assert_eq!((dropped.count, dropped.reason.as_str()), (2, "full"));
-        assert_eq!(shown.next.as_deref(), Some("2026-12-18T12:03:00Z"));
-    }
+fn late_run_is_made_once_and_an_older_one_counts_as_missed() {
+    let missed = |state: &State, now| {
+        let missed = due(state, &Memory::default(), at(now), "UTC").missed;
+        missed
+            .into_values()
+            .next()
+            .map(|missed| (missed.first.to_rfc3339(), missed.count))
+    };
+    let mut state = with_bell(r#""schedule":"0 * * * *""#);
+    assert_eq!(missed(&state, "2026-12-18T13:04:00Z"), None);
+    assert!(runs(&mut state, "2026-12-18T13:04:00Z"));
+    assert!(!runs(&mut state, "2026-12-18T13:04:01Z"));
+    let two = Some(("2026-12-18T14:00:00Z".to_owned(), 2));
+    assert_eq!(missed(&state, "2026-12-18T15:06:00Z"), two);
+    assert_eq!(missed(&state, "2026-12-18T16:00:00Z"), two);
+
+    deploy(&mut state, "2026-12-18T18:03:00Z", r#""schedule":"0 18 * * *""#);
+    assert_eq!(missed(&state, "2026-12-18T18:03:01Z"), None);
+    assert!(!runs(&mut state, "2026-12-18T18:03:01Z"));
 }
 
 #[test]

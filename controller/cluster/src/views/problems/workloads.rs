@@ -13,6 +13,7 @@ use crate::{
     functions::Function,
     nodes::NodePhase,
     problems::{Onset, Problem, Survey},
+    queue::runs::last_failure,
     state::State,
     views::{summary, trial},
 };
@@ -88,7 +89,8 @@ fn check_schedules(evidence: &Evidence<'_>, survey: &mut Survey) {
         let dead_letter = dead_letters
             .get_or_insert_with(|| failed_last_runs(evidence))
             .remove(name);
-        let Some(text) = failure(evidence, name, function).or(dead_letter) else {
+        let last_run = last_failure(state, name).or(dead_letter);
+        let Some(text) = failure(evidence, name, function).or(last_run) else {
             // A power cut or a deployment clears the record of failures, so only a successful call proves that the
             // problem has ended.
             if !memory.failures.last_call_succeeded(name, function) {

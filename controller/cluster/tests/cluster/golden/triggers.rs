@@ -1,10 +1,16 @@
-//! Golden files for the MQTT broker session, and for schedules that need no `cron-function` topic.
+//! Golden files for the MQTT broker session, for schedules that need no `cron-function` topic, and for their runs.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use api::{FunctionSpec, Timestamp};
 use cluster::{
-    Action, Command, FunctionAction, QueueAction, State, queue::topics::Session, state::command::Expect,
+    Action, Command, FunctionAction, Moment, QueueAction, State,
+    queue::{
+        runs::{Attempt, Ending, Runner, Turn},
+        topics::Session,
+        triggers::Memory,
+    },
+    state::command::Expect,
 };
 
 use super::matches_golden;
@@ -44,4 +50,38 @@ fn triggers_match_their_golden_files() {
         &Command::by_user("ada", AT, deploy),
     );
     matches_golden("command-record-mqtt", &Command::by_bramble(AT, record));
+}
+
+#[test]
+fn scheduled_runs_match_their_golden_files() {
+    let mut state = state_after(&[&actions()[0]]);
+    let (mut runner, mut memory) = (Runner::new(0), Memory::default());
+    let midnight = Timestamp::from_rfc3339("2026-11-23T00:00:00Z").unwrap();
+    let turn = Turn {
+        now: Moment::default(),
+        wall: midnight,
+        zone: "UTC",
+        is_leading: true,
+        can_record: true,
+    };
+    let mut commit = |state: &mut State, runner: &mut Runner, golden: &str| {
+        let proposal = runner.pass(state, &mut memory, turn).proposal.unwrap();
+        let command = Command::by_bramble(midnight, proposal.action.clone());
+        assert!(command.action.is_new());
+        matches_golden(golden, &command);
+        state.apply(command).into_result().unwrap();
+        runner.confirm(proposal);
+        runner.pass(state, &mut memory, turn).calls
+    };
+    let call = commit(&mut state, &mut runner, "command-record-runs").remove(0);
+    let attempt = Attempt {
+        error: Some("handler.py, line 3: no water".into()),
+        log: "watering".to_owned(),
+        response: "dry".to_owned(),
+        ..Attempt::new(Ending::Responded(500), Duration::from_secs(12))
+    };
+    runner.finish(&state, &call, &attempt, turn.now);
+    commit(&mut state, &mut runner, "command-record-runs-result");
+    assert!(state.has_new_data());
+    matches_golden("state-runs", &state);
 }

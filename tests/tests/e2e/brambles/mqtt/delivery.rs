@@ -346,8 +346,12 @@ mod long {
             "{reason}"
         );
         deploy("timed", "schedule", "@every 1s");
-        fixture.demo.wait("two dropped runs", || {
-            (dropped("timed")["count"].as_u64() >= Some(2)).then_some(())
+        fixture.demo.wait("a scheduled run despite the full queue", || {
+            let runs = client.get("/api/v1/functions/lab/timed/scheduled-runs").json();
+            runs.as_array()?
+                .iter()
+                .any(|run| run["status"] == 200)
+                .then_some(())
         });
         change("DELETE", "/system/namespace/lab", json!({"name": "lab"}));
         fixture.expect(&[("bell", &["ring"; 70])]);
