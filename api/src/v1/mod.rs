@@ -23,6 +23,7 @@ mod source;
 mod tasks;
 mod updates;
 mod users;
+mod versions;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -86,6 +87,7 @@ pub use updates::{NodeVersion, StartedUpdate, UpdateAddress, UpdatePhase, Update
 pub use users::{
     CreatedToken, FirstVisit, NewPassword, NewToken, NewUser, OpenSession, Session, Token, User, UserChange,
 };
+pub use versions::{FunctionVersion, FunctionVersions, NewRollback, RolledBack};
 
 /// The header that marks a response given while there is no leader. Its value is the age of the data in seconds.
 pub const STALE: &str = "x-bramble-stale";
