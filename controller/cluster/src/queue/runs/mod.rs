@@ -16,8 +16,6 @@ mod pending;
 mod runner;
 mod search;
 #[cfg(test)]
-mod simulation;
-#[cfg(test)]
 mod tests;
 mod view;
 

@@ -1,3 +1,5 @@
+mod simulation;
+
 use std::time::Duration;
 
 use api::{
@@ -20,12 +22,12 @@ use crate::{
 };
 
 /// 2026-12-18T12:00:00Z
-pub(super) const NOON_MS: u64 = 1_797_595_200_000;
+const NOON_MS: u64 = 1_797_595_200_000;
 
 const RETRIES: &str = r#""com.openfaas.retry.attempts":"2","com.openfaas.retry.min_wait":"1s""#;
 
 /// Deploys a function with these annotations at noon.
-pub(super) fn scheduled(mut world: World, function: &str, annotations: &str) -> World {
+fn scheduled(mut world: World, function: &str, annotations: &str) -> World {
     world.set_clock(Timestamp::from_millis(NOON_MS - 1000));
     world.deployed(&format!(r#"{function},"annotations":{{{annotations}}}"#))
 }

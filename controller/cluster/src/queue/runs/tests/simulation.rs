@@ -9,13 +9,13 @@ use api::{
 };
 use fastrand::Rng;
 
-use super::{
-    Attempt, Call, Ending, Finding, KEPT_RUNS, Reply, Runner, Turn,
-    tests::{NOON_MS, scheduled},
-};
+use super::{NOON_MS, scheduled};
 use crate::{
     Command, QueueAction,
-    queue::triggers::Memory,
+    queue::{
+        runs::{Attempt, Call, Ending, Finding, KEPT_RUNS, Reply, Runner, Turn},
+        triggers::Memory,
+    },
     state::State,
     testing::{bramble, moment, name, pi},
 };
