@@ -82,7 +82,7 @@ pub(crate) struct BackupArgs {
     #[arg(long, value_name = "APP/VOLUME", value_parser = volume, conflicts_with_all = ["file", "usb"])]
     always_include: Vec<String>,
 
-    /// Do not ask for confirmation before replacing a file
+    /// Replace the file if it exists, without asking
     #[arg(short, long, conflicts_with_all = SETTING_OPTIONS)]
     yes: bool,
 
@@ -216,7 +216,7 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
             "Warning: this backup replaces {}. To keep every backup, name a folder instead.",
             path.display()
         ));
-        if !args.yes && io::stdin().is_terminal() {
+        if !args.yes {
             confirm(out)?;
         }
     }

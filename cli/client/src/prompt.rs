@@ -4,9 +4,14 @@ use std::io::{self, IsTerminal as _};
 
 use crate::{failure::Failure, output::out::Out};
 
-/// Asks for confirmation at the terminal.
+/// Whether a user can see a question and answer it.
+pub(crate) fn can_ask() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks for confirmation at the terminal, and fails if there is none. Redirected input is never consent.
 pub(crate) fn confirm(out: &Out) -> Result<(), Failure> {
-    if !io::stdin().is_terminal() {
+    if !can_ask() {
         return Err(Failure::failed(
             "nothing was changed: run the command again with --yes to continue",
         ));

@@ -201,6 +201,16 @@ pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
         .ok_or_else(|| ApiError::bad_request(IdError::Name(name.to_owned()).message()))
 }
 
+/// Refuses to deploy over a removed app's data, because the update needs a decision.
+fn undecided_reuse(name: &str, question: &v1::UpdateQuestion) -> ApiError {
+    ApiError::conflict(message!(
+        "apps.reuse-undecided",
+        "{situation} To choose what happens, first create app {name} again from its earlier copy. To continue regardless, run `bramble app up` with --yes.",
+        situation = question.text.text.clone(),
+        name
+    ))
+}
+
 /// An app to create or redeploy.
 pub(super) struct Deployment<'a> {
     pub(super) name: &'a str,
@@ -310,7 +320,7 @@ impl Apps {
             let remove = AppAction::change(name, AppChange::Remove { volumes: false });
             bramble.change(user, remove).await?;
         }
-        let (mut choices, mut is_update) = (deployment.choices, false);
+        let (choices, mut is_update, mut is_recreated) = (deployment.choices, false, false);
         if let AppAction::PutApp {
             replaces,
             definition,
@@ -341,10 +351,9 @@ impl Apps {
             if replaces.is_none() {
                 let new = (&edition, &deployment.definition.project);
                 let reused = self.reuse_copy(user, name, deployment.copy, new).await?;
+                is_recreated = reused.is_some();
                 (*replaces, is_update) =
                     reused.map_or((None, false), |(version, is_update)| (Some(version), is_update));
-                // A question promises that nothing has changed yet.
-                choices.ask = false;
             }
         }
         if is_update {
@@ -360,6 +369,12 @@ impl Apps {
             is_update,
             &mut notes,
         )? {
+            // A question is about an app that exists, and promises that nothing has changed yet.
+            Some(Decision::Ask(question)) if is_recreated => {
+                let remove = AppAction::change(name, AppChange::Remove { volumes: false });
+                bramble.change(user, remove).await?;
+                return Err(undecided_reuse(name, &question));
+            }
             Some(Decision::Ask(question)) => return Ok((Vec::new(), Some(question))),
             Some(Decision::Begin(begin, more)) => {
                 action = AppAction::change(name, AppChange::Update(begin));

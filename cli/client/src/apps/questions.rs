@@ -1,6 +1,7 @@
-//! The questions that app commands ask on a terminal. Scripts are never asked.
+//! The questions that app commands ask on a terminal. A script gets the step that it has named, but needs a flag for any
+//! other step that puts data at risk.
 
-use std::io::{self, IsTerminal as _};
+use std::io;
 
 use api::v1::{KeptVolumes, UpdateApp, UpdateQuestion, UpdateQuestionKind as Kind};
 use clap::Args;
@@ -9,24 +10,36 @@ use super::copies;
 use crate::{
     failure::Failure,
     output::{out::Out, table},
-    prompt::confirm,
+    prompt::{can_ask, confirm},
 };
 
 /// The flag that turns questions off.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Consent {
-    /// Do not ask any questions, as in a script
+    /// Continue without asking, even if that puts data at risk
     #[arg(short, long)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 impl Consent {
     /// Whether there is a user to ask.
     pub(super) fn is_needed(self) -> bool {
-        !self.yes && io::stdin().is_terminal() && io::stderr().is_terminal()
+        !self.yes && can_ask()
     }
 
-    /// If there is a user to ask, explains what will happen, and fails unless they agree.
+    /// Returns the choices with which an update starts. Only `--yes` leaves the decisions to the bramble.
+    pub(super) fn choices(self, no_copy: bool) -> UpdateApp {
+        UpdateApp {
+            no_copy,
+            ask: !self.yes,
+            // Updating the services that can be updated is what the command was asked to do, and it can be rolled back.
+            confirmed: Vec::from_iter((!self.is_needed()).then_some(Kind::Partial)),
+            give_up: Vec::new(),
+        }
+    }
+
+    /// If there is a user to ask, explains what will happen, and fails unless they agree. This is only for a step that the
+    /// command line names, such as `--delete`, because a script is not stopped.
     pub(super) fn confirm(self, effect: &str, out: &Out) -> Result<(), Failure> {
         if !self.is_needed() {
             return Ok(());
@@ -47,6 +60,9 @@ pub(super) fn ask<'a>(
     if !question.copies.is_empty() {
         copies::describe(&question.copies, out);
     }
+    if !can_ask() {
+        return Err(refusal(question));
+    }
     out.note(match question.kind {
         Kind::Partial => "Type yes to update only these services:",
         Kind::Reverted => "Type copy to return to this copy and its Compose file, or current to continue with the current data:",
@@ -57,6 +73,22 @@ pub(super) fn ask<'a>(
     let read = io::stdin().read_line(&mut line);
     read.map_err(|error| Failure::failed(format!("cannot read your answer: {error}")))?;
     interpret(question, &line, choices)
+}
+
+/// Names the flags with which a script can answer `question`.
+fn refusal(question: &UpdateQuestion) -> Failure {
+    let fix = match (question.kind, question.copies.first()) {
+        (Kind::Reverted, Some(KeptVolumes { app, id, .. })) => format!(
+            "add --yes to continue with the current data, or return to that copy with `bramble app use-copy {app} {id}`"
+        ),
+        (Kind::Space, Some(_)) => {
+            "add --no-copy to update without a copy, or make room with `bramble app copies --delete ID`"
+                .to_owned()
+        }
+        (Kind::Space, None) => "add --no-copy to update without a copy".to_owned(),
+        (Kind::Partial | Kind::Reverted, _) => "add --yes to continue".to_owned(),
+    };
+    Failure::failed(format!("nothing was changed: {fix}"))
 }
 
 fn interpret<'a>(
@@ -103,6 +135,17 @@ mod tests {
             kind,
             text: Reason::default(),
             copies: vec![copy("9"), copy("4")],
+        }
+    }
+
+    #[test]
+    fn only_a_flag_leaves_risky_decisions_to_the_bramble() {
+        let choices = Consent { yes: false }.choices(false);
+        assert!(choices.ask && !choices.no_copy && !choices.confirmed.contains(&Kind::Reverted));
+        assert!(!Consent { yes: true }.choices(false).ask);
+        for (kind, flag) in [(Kind::Reverted, "--yes"), (Kind::Space, "--no-copy")] {
+            let Failure { message, .. } = refusal(&question(kind));
+            assert!(message.contains(flag), "{message}");
         }
     }
 

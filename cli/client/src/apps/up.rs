@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use api::{
     apps::{Build, Project, sync::ServicePhase},
-    v1::{App, AppCheck, AppPhase, Apps, PutApp, UpdateApp},
+    v1::{App, AppCheck, AppPhase, Apps, PutApp},
 };
 use clap::Args;
 use http::Method;
@@ -51,6 +51,10 @@ pub(crate) struct UpArgs {
     #[arg(long, value_name = "ID")]
     copy: Option<String>,
 
+    /// Do not copy the volumes before an update; a rollback then cannot restore the data
+    #[arg(long)]
+    no_copy: bool,
+
     /// Do not wait until the app is running
     #[arg(long)]
     no_wait: bool,
@@ -93,11 +97,8 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         create_only: false,
         keep_images: false,
         copy: args.copy.clone(),
-        keep_volumes: args.consent.is_needed(),
-        update: UpdateApp {
-            ask: args.consent.is_needed(),
-            ..UpdateApp::default()
-        },
+        keep_volumes: !args.consent.yes,
+        update: args.consent.choices(args.no_copy),
     };
     let deployed = loop {
         let app: App = match api

@@ -80,11 +80,7 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     }
     let api = args.app.target.connect(None).await?;
     let route = path(name) + if args.check { "/update-check" } else { "/update" };
-    let mut choices = UpdateApp {
-        no_copy: args.no_copy,
-        ask: args.consent.is_needed(),
-        ..UpdateApp::default()
-    };
+    let mut choices = args.consent.choices(args.no_copy);
     let mut found = request(&api, &route, &choices).await?;
     // A question includes the problems.
     for problem in found.problems.iter().filter(|_| found.question.is_none()) {
@@ -153,7 +149,8 @@ pub(super) async fn roll_back(
     out: &Out,
 ) -> Result<(), Failure> {
     let (api, name) = (app.target.connect(None).await?, &app.name);
-    let earlier = api.get::<App>(&path(name)).await?.updates.rollback;
+    let current: App = api.get(&path(name)).await?;
+    let earlier = current.updates.rollback;
     // If there is no earlier version, the request below fails with an explanation.
     if let Some(earlier) = &earlier {
         show_changes(&earlier.images, "EARLIER IMAGE", out)?;
@@ -167,7 +164,12 @@ pub(super) async fn roll_back(
                 "App {name} returns to its images and definition from {age} ago. Its volumes were not copied, so it keeps its current data."
             ),
         });
-        if consent.is_needed() {
+        // Earlier images may damage data that newer ones have converted, and a script cannot know that there is no copy.
+        let risks_data = !discard
+            && earlier.volumes.is_none()
+            && !earlier.images.is_empty()
+            && !current.volumes.is_empty();
+        if consent.is_needed() || (risks_data && !consent.yes) {
             confirm(out)?;
         }
     }

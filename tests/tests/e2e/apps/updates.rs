@@ -92,6 +92,12 @@ fn a_terminal_asks_about_half_an_update_and_offers_the_matching_copy(bramble: &B
         .unwrap();
     let (code, shown) = operator.answers("app update site", "no");
     assert!(code == 1 && shown.contains("only these services"), "{shown}");
+    // A script does not start the earlier image on the current data.
+    let refused = operator.run("app update site");
+    assert!(
+        refused.code == 1 && refused.err.contains("add --yes"),
+        "{refused:?}"
+    );
     assert_eq!(versions(bramble), "0: 1 2 0");
     let (code, shown) = operator.answers("app update site", "yes\ncopy");
     assert!(code == 0 && shown.contains("To undo this"), "{shown}");

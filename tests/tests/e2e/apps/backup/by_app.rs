@@ -50,7 +50,11 @@ fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
     );
     operator.succeeds("backup --always-exclude wiki/media");
     operator.write_file("named.bramble", "an earlier backup");
-    let named = back_up("named.bramble --exclude notes/data");
+    let refused = back_up("named.bramble");
+    assert!(refused.code == 1 && refused.err.contains("--yes"), "{refused:?}");
+    let kept = std::fs::read(operator.home.path().join("named.bramble"));
+    assert_eq!(kept.unwrap(), b"an earlier backup");
+    let named = back_up("named.bramble --exclude notes/data --yes");
     assert!(
         named.code == 0 && named.err.contains("replaces named.bramble"),
         "{named:?}"

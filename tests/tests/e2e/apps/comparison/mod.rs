@@ -244,7 +244,7 @@ impl Comparison {
             }
         }
         self.operator
-            .succeeds(&format!("app up --no-wait bramble/{project}"));
+            .succeeds(&format!("app up --yes --no-wait bramble/{project}"));
         self.compose(project, "up --detach --pull never");
     }
 }

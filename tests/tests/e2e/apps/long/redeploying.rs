@@ -68,7 +68,7 @@ fn unused_volume_is_reported_until_it_is_reused_or_deleted(bramble: &Bramble, op
     };
     let up = |service| {
         operator.write_file("compose.yaml", &compose(service));
-        let result = operator.run("app up --name shop");
+        let result = operator.run("app up --name shop --yes");
         assert_eq!(result.code, 0, "{result:?}");
         result.err
     };
@@ -86,6 +86,9 @@ fn unused_volume_is_reported_until_it_is_reused_or_deleted(bramble: &Bramble, op
         let request = json!({"compose": compose(service), "keep_volumes": true});
         assert_eq!(bramble.send("PUT", "/api/v1/apps/shop", &request).status, status);
     }
+    operator.write_file("compose.yaml", &compose("renamed"));
+    let refused = operator.run("app up --name shop");
+    assert!(refused.code == 1 && refused.err.contains("--yes"), "{refused:?}");
     for _ in 0..2 {
         assert!(up("renamed").contains(&format!("no longer uses these volumes: {first}.")));
     }
