@@ -156,9 +156,10 @@ impl Controller {
         self.bramble().raft.is_card_stalled()
     }
 
-    /// If this controller's log had lost its end at start-up, returns the local time after which changes may be missing.
+    /// While the warning that this controller's log has lost its end is active, returns the local time after which changes
+    /// may be missing.
     pub fn lost_changes_since(&self) -> Option<String> {
-        let since = self.features.problems.lost_changes.since?;
+        let since = self.features.problems.lost_changes.since()?;
         let zone = self.bramble().clock.local(&self.state()).time_zone().clone();
         let since = jiff::Timestamp::from_millisecond(since.millis().try_into().ok()?).ok()?;
         Some(

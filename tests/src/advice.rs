@@ -235,6 +235,28 @@ impl<P: Pis> Owner<P> {
         Cleared(())
     }
 
+    /// Mutes a problem that ends when it is muted, and waits for that.
+    pub fn dismisses(&mut self, problem: &Value) {
+        let path = format!(
+            "/api/v1/problems/{}/mute",
+            problem["id"].as_str().unwrap_or_default()
+        );
+        self.request("PUT", &path, &json!({"always": false}));
+        self.wait("the muted problem to end", |owner| {
+            let list = owner.try_request("GET", "/api/v1/problems", &Value::Null)?.json();
+            list["muted"].as_array().is_none_or(Vec::is_empty).then_some(())
+        });
+    }
+
+    /// Checks that a dismissed problem does not return. It gets no all-clear.
+    pub fn sees_it_stay_away(&mut self) -> Cleared {
+        self.pis.pass(30);
+        let listed = self.wait("the list of problems", Self::listed);
+        assert!(listed.is_empty(), "the problem has returned");
+        self.assert_notices(&["problem"]);
+        Cleared(())
+    }
+
     /// Downloads a backup.
     pub fn downloads_backup(&mut self) {
         self.request(

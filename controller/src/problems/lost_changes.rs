@@ -3,19 +3,24 @@
 //!
 //! A small file records how far the log has been committed. It is overwritten in place and not synced, so the kernel writes
 //! it at most twice a minute. It may lag behind the log, but is never ahead of an intact one.
+//!
+//! The file also keeps the warning until an admin mutes it, because Pis often restart before anyone looks.
 
 use std::{
     fs::{self, File},
     io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use api::{
     Timestamp,
     encoding::versioned::{Versioned, decode, encode_checked},
+    problems::ProblemKind,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::{task::spawn_blocking, time::sleep};
 use tokio_util::sync::CancellationToken;
@@ -34,8 +39,9 @@ const DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Committed {
+    /// Zero if other voters hold the log too.
     index: u64,
-    /// See [`LostChanges::since`]. It is kept until a clean shutdown, because a plug is often pulled before anyone looks.
+    /// See [`LostChanges::since`].
     lost_since: Option<Timestamp>,
 }
 
@@ -48,8 +54,7 @@ impl Versioned for Committed {
 #[derive(Clone, Debug)]
 pub(crate) struct LostChanges {
     file: PathBuf,
-    /// If changes are missing, the time of the last event that remains.
-    pub(crate) since: Option<Timestamp>,
+    since: Arc<Mutex<Option<Timestamp>>>,
 }
 
 impl LostChanges {
@@ -63,26 +68,44 @@ impl LostChanges {
         let last_event = || bramble.state().activity().next_back().map(|event| event.time);
         let earlier = recorded.and_then(|recorded| recorded.lost_since);
         let since = earlier.or_else(|| is_short.then(|| last_event().unwrap_or_default()));
-        Self { file, since }
+        Self {
+            file,
+            since: Arc::new(Mutex::new(since)),
+        }
+    }
+
+    /// If changes are missing and nobody has dismissed the warning, returns the time of the last event that remains.
+    pub(crate) fn since(&self) -> Option<Timestamp> {
+        *self.since.lock()
     }
 
     pub(super) async fn run(&self, bramble: &Bramble, stop: &CancellationToken) {
         let (mut changes, mut stored) = (bramble.raft.watch(), None);
-        let mut is_stopping = false;
+        let (key, mut is_stopping) = (ProblemKind::ChangesLost.id(bramble.id), false);
         while !is_stopping {
             let next_change = async {
                 _ = changes.changed().await;
                 sleep(DELAY).await;
             };
             is_stopping = stop.run_until_cancelled(next_change).await.is_none();
+            if bramble.state().problems().muted.contains_key(&key) {
+                *self.since.lock() = None;
+            }
             let is_alone = bramble.raft.members().voters == [bramble.id].into();
-            let record = is_alone.then(|| Committed {
-                index: bramble.raft.extent().committed,
-                lost_since: self.since.filter(|_| !is_stopping),
+            let lost_since = self.since();
+            let record = (is_alone || lost_since.is_some()).then(|| Committed {
+                index: if is_alone {
+                    bramble.raft.extent().committed
+                } else {
+                    0
+                },
+                lost_since,
             });
-            if stored.replace(record) != Some(record) {
+            let previous = stored.replace(record);
+            if previous != Some(record) {
+                let must_sync = previous.flatten().and_then(|previous| previous.lost_since) != lost_since;
                 let file = self.file.clone();
-                let result = spawn_blocking(move || store(&file, record)).await;
+                let result = spawn_blocking(move || store(&file, record, must_sync)).await;
                 // The log's own writes report a failing card.
                 debug!(?result, ?record, "recorded the committed index");
             }
@@ -90,8 +113,8 @@ impl LostChanges {
     }
 }
 
-/// Writes `record`, or removes the file if other voters hold the log too.
-fn store(path: &Path, record: Option<Committed>) -> io::Result<()> {
+/// Writes `record`, or removes the file if there is none.
+fn store(path: &Path, record: Option<Committed>, must_sync: bool) -> io::Result<()> {
     let Some(record) = record else {
         return fs::remove_file(path);
     };
@@ -102,5 +125,6 @@ fn store(path: &Path, record: Option<Committed>) -> io::Result<()> {
         .create(true)
         .truncate(false)
         .open(path)?;
-    file.write_all_at(&bytes, 0)
+    file.write_all_at(&bytes, 0)?;
+    if must_sync { file.sync_data() } else { Ok(()) }
 }

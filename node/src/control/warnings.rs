@@ -90,13 +90,13 @@ pub(crate) fn changes_lost(time: String) -> Warning {
         Severity::Serious,
         message!(
             "nodes.changes-lost",
-            "This Pi's card has lost data. Changes made between {time} and this Pi's last start may be missing.",
+            "This Pi's card has lost data. Changes made between {time} and the restart that followed may be missing.",
             time
         ),
         message!(
             "nodes.changes-lost-fix",
-            "Repeat those changes, and check that removed users, tokens and functions have not returned. Then restart \
-             this Pi to clear the warning. Download a backup and replace the card soon."
+            "Repeat those changes, and check that removed users, tokens and functions have not returned. Then mute \
+             this problem to dismiss it. Download a backup and replace the card soon."
         ),
     )
 }

@@ -54,8 +54,13 @@ pub(super) fn lost_end_of_log(row: Row) -> Cleared {
         problem.to_string().contains("Changes made between 2"),
         "{problem}"
     );
+    // It also outlives an orderly restart.
     restart(&mut owner, &problem);
-    owner.sees_it_clear()
+    owner.pis.advance(std::time::Duration::from_mins(3));
+    owner.sees_problem();
+    owner.dismisses(&problem);
+    restart(&mut owner, &problem);
+    owner.sees_it_stay_away()
 }
 
 pub(super) fn overheating(row: Row) -> Cleared {

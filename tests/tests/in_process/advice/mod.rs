@@ -31,7 +31,7 @@ tests::advice_table! {
     cards::read_only_card,            CardReadOnly,         1, "Replace this Pi";
     cards::worn_card,                 CardWorn,             1, "Replace this Pi";
     cards::read_only_system,          RootReadOnly,         1, "Download a backup before you restart";
-    machine::lost_end_of_log,         ChangesLost,          1, "Then restart this Pi";
+    machine::lost_end_of_log,         ChangesLost,          1, "Then mute this problem";
     cards::file_system_errors,        CardErrors,           1, "Restart this Pi";
     controllers::dead_leader_of_two,  NoLeader,             1, "recover the bramble";
     controllers::unwritable_leader,   NoLeader,             1, "Leave them switched on";
