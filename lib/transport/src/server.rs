@@ -55,6 +55,10 @@ const ADMISSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// (`GatewayConfig::max_calls`), so one busy function leaves room for the others.
 const MAX_STREAMS: u32 = 16 << 10;
 
+/// The maximum number of requests that a peer may cancel before this node has read them. One more closes the connection.
+/// A node that stalls finds every heartbeat and call that timed out meanwhile, which soon exceeds h2's default of 20.
+const MAX_CANCELLED_STREAMS: usize = 4 << 10;
+
 /// The status returned for every request from a removed node. That node can trust the response, because mutual TLS
 /// proves that a member sent it.
 pub const REMOVED: StatusCode = StatusCode::GONE;
@@ -303,6 +307,7 @@ async fn serve_connection<S, B>(
         .max_frame_size(MAX_FRAME_BYTES)
         .max_header_list_size(MAX_HEADER_LIST_BYTES)
         .max_concurrent_streams(MAX_STREAMS)
+        .max_pending_accept_reset_streams(MAX_CANCELLED_STREAMS)
         .keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(5));
     let (peer, admitted) = (service.peer, service.admitted.clone());

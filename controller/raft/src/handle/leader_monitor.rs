@@ -17,7 +17,7 @@ use openraft::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::Timings;
+use super::{Timings, state::last_vote};
 use crate::{
     election::Elections,
     machine::MachineStore,
@@ -58,10 +58,7 @@ impl<M: Machine> LeaderMonitor<M> {
             return Ok(());
         }
         let heartbeat_timeout = self.timings.heartbeat_timeout();
-        let state = self
-            .raft
-            .with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
-        let (vote, last_contact) = state.await?;
+        let (vote, last_contact) = last_vote(&self.raft).await?;
         let leader = vote.leader_id.node_id;
         // Once the leader has been silent for its lease plus the longest election timeout, leave the election to
         // openraft's timer.
@@ -121,10 +118,7 @@ impl<M: Machine> LeaderMonitor<M> {
         _ = self.raft.handle_transfer_leader(release).await?;
         // Even the highest-ranked member waits, so that the other members have time to end the old leader's lease too.
         sleep(self.timings.heartbeat / 5 * rank).await;
-        let is_vacant = self
-            .raft
-            .with_raft_state(move |state| *state.vote_ref() == vote)
-            .await?;
+        let is_vacant = last_vote(&self.raft).await?.0 == vote;
         if is_vacant && self.elections.is_enabled() {
             self.raft.trigger().elect(true).await?;
         }

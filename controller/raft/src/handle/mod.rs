@@ -12,6 +12,7 @@ mod members;
 mod proposing;
 mod receiving;
 mod server;
+mod state;
 mod supervisor;
 mod survey;
 

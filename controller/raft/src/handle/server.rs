@@ -13,7 +13,7 @@ use api::{
 use bytes::Bytes;
 use openraft::{Instant as _, alias::VoteOf, async_runtime::WatchReceiver};
 
-use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
+use super::{CallError, ProposeError, RaftHandle, proposing::Attempt, state::last_vote};
 use crate::{
     network::{
         AppendOutcome, AppendRequest, ProposeRequest, ProposeResponse, TransferOutcome, TransferRequest,
@@ -115,17 +115,14 @@ impl<M: Machine> RaftHandle<M> {
     }
 
     async fn current_vote(&self) -> Result<VoteOf<Types<M>>, CallError> {
-        let vote = self.inner.raft.with_raft_state(|state| *state.vote_ref());
-        vote.await.map_err(stopped)
+        Ok(last_vote(&self.inner.raft).await.map_err(stopped)?.0)
     }
 
     /// Returns whether a leader other than `candidate` has been in contact recently. openraft's own check is not
     /// enough, because it relies on the leader's lease. If the leader monitor ends that lease by mistake, it stays
     /// disabled for the rest of the term.
     async fn has_live_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
-        let raft = &self.inner.raft;
-        let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
-        let (vote, last_contact) = state.await.map_err(stopped)?;
+        let (vote, last_contact) = last_vote(&self.inner.raft).await.map_err(stopped)?;
         let has_other_leader =
             vote.committed && ![candidate, self.inner.id].contains(&vote.leader_id.node_id);
         Ok(has_other_leader

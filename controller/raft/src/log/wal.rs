@@ -103,8 +103,8 @@ impl<C: RaftTypeConfig> fmt::Debug for Wal<C> {
 }
 
 impl<C: RaftTypeConfig> Wal<C> {
-    /// Opens the log on `disk`, or creates one, and returns its content. A torn last write is removed; otherwise
-    /// opening writes nothing.
+    /// Opens the log on `disk`, or creates one, and returns its content. All of it is durable. A torn last write is
+    /// removed; otherwise opening changes nothing.
     ///
     /// # Errors
     /// [`StoreError`] if the disk reports an error, or durable data is damaged or missing.
@@ -114,7 +114,12 @@ impl<C: RaftTypeConfig> Wal<C> {
         };
         let number = end.segments.back().expect("recovery found a segment").number;
         let name = segment_name(number);
-        let file = disk.open(&name).map_err(StoreError::disk("open", &name))?;
+        let mut file = disk.open(&name).map_err(StoreError::disk("open", &name))?;
+        // A process that was killed before its sync leaves its last batch, or the name of a new segment or snapshot, only
+        // in the kernel's cache. Raft acknowledges whatever it reads here without writing it again.
+        file.sync().map_err(StoreError::disk("sync", &name))?;
+        disk.sync_dir()
+            .map_err(StoreError::disk("sync the directory of", &name))?;
         let wal = Self {
             disk,
             segments: end.segments,

@@ -192,7 +192,7 @@ async fn restarts_cause_few_disk_writes() {
         "10 restarts with a command each: {} changes, {bytes} bytes, {syncs} syncs",
         changes - before[0]
     );
-    assert!(syncs <= 40 && bytes < 20_000, "{bytes} bytes, {syncs} syncs");
+    assert!(syncs <= 60 && bytes < 20_000, "{bytes} bytes, {syncs} syncs");
 }
 
 #[tokio::test]

@@ -78,6 +78,23 @@ fn written_records_survive_a_restart() {
 }
 
 #[test]
+fn whatever_a_restart_reads_survives_a_power_cut() {
+    for seed in 0..20 {
+        // The process is killed after it has created a segment and written to it, but before it has synced either.
+        let disk = SimDisk::new();
+        let (source, _) = five_batches();
+        let mut file = disk.create(FIRST).unwrap();
+        file.write_at(0, &source.read(FIRST).unwrap()).unwrap();
+        assert_eq!(indexes(&open(&disk).unwrap().1), [0, 1, 2, 3, 4]);
+        assert_eq!(
+            indexes(&open(&disk.crash(seed)).unwrap().1),
+            [0, 1, 2, 3, 4],
+            "{seed}"
+        );
+    }
+}
+
+#[test]
 fn truncated_entries_do_not_reappear_after_reopening_the_log() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();

@@ -1,11 +1,19 @@
 //! Tests long-lived traffic: upgraded connections, requests in progress at a shutdown, bodies that do not fit in
 //! memory.
 
+use std::{thread, time::Duration};
+
 use bytes::Bytes;
 use http::Request;
 use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    runtime::{Builder, Runtime},
+    task::JoinSet,
+    time::timeout,
+};
+use tokio_util::sync::CancellationToken;
 use transport::{Authority, Body, Client};
 
 use crate::{ChannelBody, get, listen, node, text, upgrade};
@@ -42,6 +50,54 @@ async fn shutdown_lets_requests_in_progress_finish() {
     sender.send(Bytes::from_static(b"and half")).await.unwrap();
     drop(sender);
     assert_eq!(text(response).await, "half and half");
+}
+
+/// Runs `work` on the `client` runtime. The `server` runtime makes progress only during these calls.
+fn while_serving<T>(server: &Runtime, client: &Runtime, work: impl Future<Output = T>) -> T {
+    let done = CancellationToken::new();
+    thread::scope(|scope| {
+        scope.spawn(|| server.block_on(done.cancelled()));
+        let _stop = done.clone().drop_guard();
+        client.block_on(work)
+    })
+}
+
+#[test]
+fn requests_that_time_out_while_the_peer_stalls_do_not_close_the_connection() {
+    let runtime = || Builder::new_current_thread().enable_all().build().unwrap();
+    let (theirs, ours) = (runtime(), runtime());
+    let authority = Authority::create().unwrap();
+    let listener = theirs.block_on(listen(node(&authority)));
+    let (client, peer) = (
+        ours.block_on(async { Client::new(node(&authority)) }),
+        listener.peer,
+    );
+    let (sender, body) = tokio::sync::mpsc::channel::<Bytes>(1);
+    let request = Request::post("/echo")
+        .body(Body::other(ChannelBody(Mutex::new(body))))
+        .unwrap();
+    sender.try_send(Bytes::from_static(b"before ")).unwrap();
+    let response = while_serving(&theirs, &ours, client.request(peer, request)).unwrap();
+
+    ours.block_on(async {
+        let mut heartbeats = JoinSet::new();
+        for client in std::iter::repeat_n(client.clone(), 100) {
+            heartbeats.spawn(async move {
+                let heartbeat = client.request(peer, get("/who"));
+                assert!(timeout(Duration::from_millis(20), heartbeat).await.is_err());
+            });
+        }
+        heartbeats.join_all().await;
+        // Let the connection send the cancellations.
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    });
+
+    let echoed = while_serving(&theirs, &ours, async {
+        sender.send(Bytes::from_static(b"and after")).await.unwrap();
+        drop(sender);
+        text(response).await
+    });
+    assert_eq!(echoed, "before and after");
 }
 
 /// Returns this process's resident memory.
