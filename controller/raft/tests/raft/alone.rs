@@ -4,14 +4,21 @@ use std::{
     io::{BufRead, BufReader},
     path::Path,
     process::{Command, Stdio},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
+use api::NodeId;
+use bytes::Bytes;
+use futures_util::FutureExt as _;
 use raft::{
-    OpenError, ProposeError, RaftConfig, RaftHandle, Timings,
+    OpenError, ProposeError, RaftConfig, RaftHandle, Timings, call,
     log::{Disk as _, StoreError, sim::SimDisk},
 };
+use tracing::{Event, Level, Metadata, Subscriber, span};
 
 use crate::raft_support::{
     CountingDisk, Increment, ME, NoPeers, Numbers, dir_size, increment, start_single, start_single_on,
@@ -171,6 +178,38 @@ async fn an_idle_controller_writes_nothing() {
     raft.propose(increment(2)).await.unwrap();
     let after = disk.counts();
     assert_eq!(after[2] - before[2], 1, "a command should cost one sync");
+}
+
+/// Counts the errors that are logged.
+struct Errors(AtomicUsize);
+
+impl Subscriber for Errors {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        *metadata.level() == Level::ERROR
+    }
+    fn event(&self, _: &Event<'_>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
+}
+
+#[tokio::test]
+async fn cancelled_vote_request_logs_no_error() {
+    let raft = start_single_on(SimDisk::new()).await;
+    let errors = Arc::new(Errors(AtomicUsize::new(0)));
+    let _subscribed = tracing::subscriber::set_default(Arc::clone(&errors));
+    let request = Bytes::from_static(include_bytes!("../golden/raft-vote-request.json"));
+    let response = raft.handle(NodeId::from_number(1), call::PRE_VOTE, request);
+    assert!(response.now_or_never().is_none());
+    // Raft handles its requests in order.
+    raft.propose(increment(1)).await.unwrap();
+    assert_eq!(errors.0.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]

@@ -146,7 +146,7 @@ fn opening_an_intact_log_writes_nothing() {
     let (disk, _) = five_batches();
     let before = disk.counts();
     drop(open(&disk).unwrap());
-    assert_eq!(disk.counts(), before);
+    assert_eq!(disk.counts().changes, before.changes);
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn backup_and_download_save_the_readable_files_and_name_the_others() {
     };
     let (home, back_up) = (
         operator.home.path(),
-        "backup last.bramble --passphrase-file passphrase",
+        "backup last.bramble --yes --passphrase-file passphrase",
     );
     operator.succeeds(back_up);
     let complete = fs::read(home.join("last.bramble")).unwrap();
