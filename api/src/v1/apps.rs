@@ -213,6 +213,9 @@ pub struct AppStandby {
     pub node: String,
     /// The USB disk that holds the standby copy, or null if it is on the SD card.
     pub disk: Option<String>,
+    /// After another node or disk was chosen, the node that holds the latest copy until the new one is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_node: Option<String>,
     /// The time between copies.
     pub every_minutes: u32,
     /// When the latest standby copy was started, in RFC 3339 format. Null until the first copy is complete.

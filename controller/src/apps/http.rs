@@ -271,14 +271,15 @@ async fn set_standby(
         );
         return Err(ApiError::bad_request(reason).into());
     }
-    let place = apps.inspect(&name, |nodes, app| {
+    let change = apps.inspect(&name, |nodes, app| {
         if let Some(standby) = &app.standby {
             let is_there = place.node == Some(nodes.state.node_name(standby.place.node))
                 && place.disk == standby.place.disk;
             if is_there || place == v1::AppPlace::default() {
-                return Ok(standby.place.clone());
+                let place = standby.place.clone();
+                return Ok(AppChange::Standby { place, every_minutes });
             }
-            // Moving the standby copy discards the existing one, so the app's live volumes must still be available.
+            // The copy in the new place is made from the app's own volumes.
             plan::check_source(nodes, app).map_err(ApiError::conflict)?;
         }
         // The standby node needs twice the volumes' size, because it keeps the old standby copy until the new one is
@@ -290,11 +291,11 @@ async fn set_standby(
                 "apps.standby-at-home",
                 "the standby copy must be on another Pi than the app"
             ))),
-            place => Ok(place),
+            place if app.standby.is_some() => Ok(AppChange::MoveStandby { place, every_minutes }),
+            place => Ok(AppChange::Standby { place, every_minutes }),
         }
     })?;
-    apps.change(user, &name, AppChange::Standby { place, every_minutes })
-        .await
+    apps.change(user, &name, change).await
 }
 
 async fn end_standby(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> StatusResult {

@@ -15,7 +15,7 @@ import { t } from "../texts.js";
  * @typedef {{ progress?: { is_rollback: boolean, done_bytes: number, total_bytes: number }, on_trial: boolean, matching_copy?: string,
  *   rollback?: { age_seconds: number, volumes: string | null, images: ImageChange[] } }} Updates
  */
-/** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null, wait_seconds?: number }} Standby */
+/** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null, previous_node?: string, wait_seconds?: number }} Standby */
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby, standby_warning?: Reason,

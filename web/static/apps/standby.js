@@ -21,8 +21,11 @@ export function ago(seconds) {
 /** @param {import("./model.js").Standby | undefined} standby */
 function describe(standby) {
   if (!standby) return t("apps.standby_none");
-  const { node, age_seconds: age } = standby;
-  return age === null ? t("apps.standby_pending", { node }) : t("apps.standby_age", { node, ago: ago(age) });
+  const { node, previous_node: previous, age_seconds: age } = standby;
+  const pending = t("apps.standby_pending", { node });
+  if (age === null) return pending;
+  const made = t("apps.standby_age", { node: previous ?? node, ago: ago(age) });
+  return previous ? `${made} ${pending}` : made;
 }
 
 /**

@@ -44,7 +44,11 @@ impl Simulation {
                 to: transfer.to.generation,
                 failure: None,
             }),
-            25..40 | 62..80 if app.standby.is_none() || roll == 25 => fits.then_some(AppChange::Standby {
+            25..40 | 62..80 if app.standby.is_none() => fits.then_some(AppChange::Standby {
+                place,
+                every_minutes: 2,
+            }),
+            25..28 => fits.then_some(AppChange::MoveStandby {
                 place,
                 every_minutes: 2,
             }),

@@ -105,6 +105,11 @@ impl Simulation {
             require(standby.is_none_or(is_usable), || {
                 format!("the standby copy of {name} lacks acknowledged writes")
             })?;
+            let home_node = state.apps().get(name).map(|app| app.home.node);
+            require(
+                standby.is_none_or(|(copy, _)| Some(copy.node) != home_node),
+                || format!("the standby copy of {name} is on the app's own Pi"),
+            )?;
         }
         let are_kept = self
             .ledger
@@ -196,7 +201,9 @@ impl Simulation {
                 .machine()
                 .running()
                 .contains(&app.home.generation);
-            let is_copied = app.standby.as_ref().is_none_or(|standby| standby.copy.is_some());
+            let is_copied = app.standby.as_ref().is_none_or(|standby| {
+                standby.copy.is_some() && (standby.copy_elsewhere().is_none() || app.updates.is_on_trial())
+            });
             let is_idle = app.transfer.is_none() && app.updates.pending.is_none();
             require(is_placed && runs && is_copied && is_idle, || {
                 format!("{name} has not settled: {app:?}")

@@ -248,9 +248,12 @@ pub(super) async fn recover(RecoverArgs { app, yes }: RecoverArgs, out: &Out) ->
     let current: App = api.get(&path(name)).await?;
     let wait_seconds = |app: &App| app.standby.as_ref().and_then(|standby| standby.wait_seconds);
     let wait = wait_seconds(&current);
-    let copy = current
-        .standby
-        .and_then(|standby| Some((standby.node, standby.age_seconds?)));
+    let copy = current.standby.and_then(|standby| {
+        Some((
+            standby.previous_node.unwrap_or(standby.node),
+            standby.age_seconds?,
+        ))
+    });
     let (node, age) = copy.ok_or_else(|| {
         Failure::failed(format!(
             "app {name} has no complete standby copy; restore a backup instead"

@@ -165,9 +165,16 @@ pub enum AppChange {
         /// The automatic copies that the app had when this was decided.
         among: BTreeSet<Generation>,
     },
-    /// Keep a standby copy of the app's volumes on another node.
+    /// Keep a standby copy of the app's volumes on another node. This deletes a standby copy in any other place.
     Standby {
         /// The node and disk for the standby copy.
+        place: Place,
+        /// The interval at which the standby copy is refreshed.
+        every_minutes: u32,
+    },
+    /// Like [`Self::Standby`], but keep the current copy until the one in the new place is complete.
+    MoveStandby {
+        /// The node and disk for the next standby copies.
         place: Place,
         /// The interval at which the standby copy is refreshed.
         every_minutes: u32,

@@ -345,26 +345,13 @@ impl Change<'_> {
             }
             AppChange::Cancel { to, failure } => self.cancel(name, &mut app, to, failure, &mut effects)?,
             AppChange::Standby { place, every_minutes } if place.node != app.home.node => {
-                let node = self.state.node(place.node);
-                let node = node.ok_or(Refusal::NoSuchNode(place.node))?.facts.name.clone();
                 if app.standby.as_ref().is_some_and(|standby| standby.place != place) {
                     self.end_standby(&mut app, &mut effects);
                 }
-                let copy = app.standby.take().and_then(|standby| standby.copy);
-                (app.standby, app.failure) = (
-                    Some(Standby {
-                        place,
-                        every_minutes,
-                        copy,
-                    }),
-                    None,
-                );
-                effects.event = Some(message!(
-                    "apps.standby-set",
-                    "{node} now keeps a standby copy of app {name}.",
-                    node,
-                    name
-                ));
+                self.place_standby(name, &mut app, place, every_minutes, &mut effects)?;
+            }
+            AppChange::MoveStandby { place, every_minutes } if place.node != app.home.node => {
+                self.place_standby(name, &mut app, place, every_minutes, &mut effects)?;
             }
             AppChange::KeepStandbyCopy(id) => {
                 let standby = app.standby.as_mut();
@@ -393,6 +380,7 @@ impl Change<'_> {
             | AppChange::Copy
             | AppChange::ThinCopy { .. }
             | AppChange::Standby { .. }
+            | AppChange::MoveStandby { .. }
             | AppChange::Recover { .. } => return Err(changed_meanwhile(name)),
         }
         self.store_app(name, Some(app), effects);
@@ -598,17 +586,25 @@ impl Change<'_> {
         }
     }
 
-    /// Turns off the standby copies that were stored on a removed node, so that nobody relies on them.
+    /// Turns off the standby copies that were stored on a removed node, so that nobody relies on them. One that was moving
+    /// to or from that node continues in its other place.
     pub(crate) fn end_standbys_on(&mut self, node: NodeId) {
-        let has_standby_on_node = |app: &App| {
-            app.standby
-                .as_ref()
-                .is_some_and(|standby| standby.place.node == node)
-        };
-        let apps = self.state.apps.iter().filter(|(_, app)| has_standby_on_node(app));
-        for name in Vec::from_iter(apps.map(|(name, _)| name.to_owned())) {
-            // This is never refused for an existing app.
-            _ = self.change_app(&name, AppChange::NoStandby);
+        let affected = self.state.apps.iter().filter_map(|(name, app)| {
+            let standby = app.standby.as_ref()?;
+            let is_affected = standby.places().any(|place| place.node == node);
+            is_affected.then(|| (name.to_owned(), standby.clone()))
+        });
+        for (name, standby) in Vec::from_iter(affected) {
+            let other = standby.places().find(|place| place.node != node);
+            if other.is_none() || standby.has_copy_on(node) {
+                // This is never refused for an existing app.
+                _ = self.change_app(&name, AppChange::NoStandby);
+            }
+            if let Some(place) = other {
+                let every_minutes = standby.every_minutes;
+                // Neither place is ever on the app's own node.
+                _ = self.change_app(&name, AppChange::MoveStandby { place, every_minutes });
+            }
         }
     }
 

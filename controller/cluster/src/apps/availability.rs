@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{Message, NodeId, message};
 
-use super::App;
+use super::{App, Standby};
 use crate::{state::State, time::Moment};
 
 /// How long a returning controller waits for the other nodes. After a power cut, they may take longer to boot.
@@ -44,7 +44,9 @@ impl RollCall {
         }
         let apps = state.apps.iter();
         apps.filter(|(_, app)| home.is_none_or(|home| home == app.home.node))
-            .filter_map(|(_, app)| Some(app.standby.as_ref()?.place.node))
+            .filter_map(|(_, app)| app.standby.as_ref())
+            .flat_map(Standby::places)
+            .map(|place| place.node)
             .filter(|node| !self.confirmed.contains(node))
             .collect()
     }

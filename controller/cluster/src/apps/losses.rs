@@ -70,9 +70,11 @@ impl Change<'_> {
         let source = std::mem::replace(&mut app.home, transfer.to);
         // The app may have moved to the node that holds its standby copy.
         let standby = app.standby.as_mut();
-        if let Some(standby) = standby.filter(|standby| standby.place.node == app.home.node) {
-            standby.place = source.place();
-            if let Some(copy) = standby.copy.take() {
+        if let Some(standby) = standby {
+            if standby.place.node == app.home.node {
+                standby.place = source.place();
+            }
+            if let Some(copy) = standby.copy.take_if(|(copy, _)| copy.node == app.home.node) {
                 self.keep_standby_copy(app, copy, effects);
             }
         }

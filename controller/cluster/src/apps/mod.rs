@@ -436,12 +436,29 @@ pub struct Failure {
 /// standby copy therefore always stops when its node is cut off.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Standby {
-    /// The node and disk that store the copy.
+    /// The node and disk on which copies are made.
     pub place: Place,
     /// The interval at which the standby copy is refreshed.
     pub every_minutes: u32,
     /// The latest complete volume copy, and the time at which copying started.
     pub copy: Option<(Location, Timestamp)>,
+}
+
+impl Standby {
+    /// Returns the latest complete copy, if it is still in a place that was chosen earlier.
+    pub fn copy_elsewhere(&self) -> Option<&Location> {
+        let (copy, _) = self.copy.as_ref()?;
+        (copy.place() != self.place).then_some(copy)
+    }
+
+    /// Returns the chosen place, followed by that of [`Self::copy_elsewhere`].
+    pub(crate) fn places(&self) -> impl Iterator<Item = Place> + use<> {
+        std::iter::once(self.place.clone()).chain(self.copy_elsewhere().map(Location::place))
+    }
+
+    fn has_copy_on(&self, node: NodeId) -> bool {
+        self.copy.as_ref().is_some_and(|(copy, _)| copy.node == node)
+    }
 }
 
 /// A volume copy that no app uses.

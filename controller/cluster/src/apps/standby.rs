@@ -86,7 +86,8 @@ pub fn trouble(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<Message> {
     }
 }
 
-/// Whether the standby copy is missing, or has been due for at least `delay`.
+/// Whether the standby copy is missing, or has been due for at least `delay`. One in an earlier place is due at once, but
+/// becomes overdue only by its age.
 fn is_due(nodes: Nodes<'_>, app: &App, standby: &Standby, delay: Duration, now: Timestamp) -> bool {
     let interval = Duration::from_mins(u64::from(standby.every_minutes));
     standby.copy.as_ref().is_none_or(|(copy, at)| {
@@ -94,7 +95,8 @@ fn is_due(nodes: Nodes<'_>, app: &App, standby: &Standby, delay: Duration, now: 
             .apps
             .copy(copy)
             .is_some_and(|copy| copy.phase == CopyPhase::Missing);
-        (is_missing || has_passed(*at, interval + delay, now)) && !holds_standby(app, now)
+        let must_move = delay.is_zero() && standby.copy_elsewhere().is_some();
+        (is_missing || must_move || has_passed(*at, interval + delay, now)) && !holds_standby(app, now)
     })
 }
 

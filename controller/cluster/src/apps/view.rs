@@ -77,6 +77,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         v1::AppStandby {
             node: state.node_name(standby.place.node),
             disk: standby.place.disk.clone(),
+            previous_node: standby.copy_elsewhere().map(|copy| state.node_name(copy.node)),
             every_minutes: standby.every_minutes,
             copied_at: at.map(Timestamp::to_rfc3339),
             age_seconds: at.map(|at| now.since(at).as_secs()),

@@ -243,7 +243,7 @@ fn would_hold_both_copies(state: &State, old: NodeId, new: NodeId) -> bool {
             && app
                 .standby
                 .as_ref()
-                .is_some_and(|standby| is_on_new(&standby.place))
+                .is_some_and(|standby| standby.places().any(|place| is_on_new(&place)))
     })
 }
 

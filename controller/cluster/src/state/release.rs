@@ -60,7 +60,7 @@ impl Action {
             | Self::Fallback(FallbackAction::KeepFallback { action, .. }) => action.is_new(),
             // The marks start here.
             Self::App(AppAction::ChangeApp {
-                change: AppChange::Limit { .. },
+                change: AppChange::Limit { .. } | AppChange::MoveStandby { .. },
                 ..
             })
             | Self::Backup(BackupAction::TrackRestoration { .. })
@@ -122,6 +122,11 @@ impl State {
                 .any(|namespace| is_new_namespace(namespace))
             || self.lessons.values().any(|lesson| is_new_lesson(lesson))
             || outlines.any(is_new_outline)
+            || self.apps.iter().any(|(_, app)| {
+                app.standby
+                    .as_ref()
+                    .is_some_and(|standby| standby.copy_elsewhere().is_some())
+            })
             || self.retained.has_complete_rules()
             || self.settings.https.only_pending
             || !self.queue.runs.is_empty()

@@ -349,8 +349,8 @@ impl Change<'_> {
         let newer = replace(&mut app.home, copy.location.clone());
         if let Some(standby) = &mut app.standby {
             // The app may have moved to the node that holds its standby copy.
-            let is_at_home = standby.place.node == app.home.node;
-            if is_at_home {
+            let is_at_home = standby.has_copy_on(app.home.node);
+            if standby.place.node == app.home.node {
                 standby.place = newer.place();
             }
             // A recovery must not run the earlier images on the replaced data. That data may be damaged, so its

@@ -1,11 +1,12 @@
 //! When standby copies are renewed, and how their failures are explained.
 
 use api::{
-    apps::sync::{CopyPhase, CopyReport, Report, VolumeUsage},
+    NodeId,
+    apps::sync::{CopyPhase, CopyReport, Report, Task, VolumeUsage},
     memory::{EngineHealth, MemoryReport},
 };
 use cluster::{
-    AppAction,
+    AppAction, NodeAction,
     apps::{AppChange, orders::orders, standby::trouble},
     nodes::NodePhase,
 };
@@ -114,4 +115,73 @@ fn missing_copy_is_renewed_at_once() {
     let mut leader = Leader::with_standby();
     report_copies(&mut leader, 3, CopyPhase::Missing, 0);
     assert_eq!(leader.planned(), [AppAction::change("shop", AppChange::Copy)]);
+}
+
+/// Returns a bramble whose app runs on Pi 2, and whose standby copy is about to move from Pi 3 to Pi 4.
+fn with_moving_standby() -> Leader {
+    let mut leader = Leader::with_standby();
+    leader.admit(4, facts(4), 4000);
+    leader.change(AppChange::MoveStandby {
+        place: card(4),
+        every_minutes: 60,
+    });
+    leader
+}
+
+/// Returns the Pi that was chosen for the standby copy, and the one that holds it.
+fn standby_pis(leader: &Leader) -> (NodeId, Option<NodeId>) {
+    let standby = leader.shop().standby.as_ref().unwrap();
+    (
+        standby.place.node,
+        standby.copy.as_ref().map(|(copy, _)| copy.node),
+    )
+}
+
+#[test]
+fn copy_stays_until_the_one_on_another_pi_is_complete() {
+    let mut leader = with_moving_standby();
+    assert_eq!(explanation(&leader), "");
+    assert!(leader.state.has_new_data());
+    while standby_pis(&leader) == (pi(4), Some(pi(3))) {
+        assert_eq!(leader.tasks(3), [Task::Keep]);
+        assert!(leader.step());
+    }
+    leader.settle();
+    assert_eq!(standby_pis(&leader), (pi(4), Some(pi(4))));
+    assert_eq!(leader.tasks(3), []);
+}
+
+#[test]
+fn app_continues_from_the_copy_that_was_about_to_be_replaced() {
+    let mut leader = with_moving_standby();
+    leader.step();
+    leader.mark(2, NodePhase::Down);
+    leader.second += 600;
+    leader.settle();
+    leader.change(leader.recover().unwrap());
+    assert_eq!(leader.shop().home.node, pi(3));
+}
+
+#[test]
+fn moving_copy_continues_on_one_pi_if_the_other_is_removed() {
+    for (removed, remaining, copy) in [(3, 4, None), (4, 3, Some(pi(3)))] {
+        let mut leader = with_moving_standby();
+        leader.step();
+        leader.mark(removed, NodePhase::Down);
+        leader.does(NodeAction::RemoveNode { id: pi(removed) });
+        assert_eq!(standby_pis(&leader), (pi(remaining), copy));
+        assert!(leader.shop().transfer.is_none());
+    }
+}
+
+#[test]
+fn app_that_moves_to_either_pi_leaves_its_standby_copy_behind() {
+    for (home, chosen) in [(3, 4), (4, 2)] {
+        let mut leader = with_moving_standby();
+        leader.change(AppChange::Move(card(home)));
+        while leader.shop().home.node != pi(home) {
+            assert!(leader.step());
+        }
+        assert_eq!(standby_pis(&leader), (pi(chosen), Some(pi(2))));
+    }
 }

@@ -198,3 +198,13 @@ fn app_names_match_their_golden_files() {
     state.apply(command).into_result().unwrap();
     matches_golden("state-app-names", &state);
 }
+
+#[test]
+fn moving_a_standby_copy_matches_its_golden_file() {
+    let change = AppChange::MoveStandby {
+        place: place(3, None),
+        every_minutes: 60,
+    };
+    let command = Command::by_user("ada", AT, AppAction::change("shop", change));
+    matches_golden("command-app-move-standby", &command);
+}

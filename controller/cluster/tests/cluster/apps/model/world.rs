@@ -174,7 +174,7 @@ impl World {
             Step::Reinstall => self.replace(before.edition(), false),
             Step::ReinstallWithNewPassword => self.reinstall_with_new_password()?,
             Step::Standby(number) if before.home.node == pi(number) => {}
-            Step::Standby(number) => self.leader.change(AppChange::Standby {
+            Step::Standby(number) => self.leader.change(AppChange::MoveStandby {
                 place: card(number),
                 every_minutes: 60,
             }),
