@@ -23,7 +23,7 @@ use super::{
     archive::Parts,
     file::{ARCHIVE_MARK, PassphraseKey, Sealer},
     origin, stick,
-    wheels::Files,
+    wheels::{Files, all_hashes},
 };
 use crate::{
     leader::VaultError,
@@ -151,7 +151,7 @@ impl Backups {
             origin: origin(&state),
             https_only,
         });
-        let files = Files::of(&items).hashes();
+        let (files, needed) = (all_hashes(&items), Files::of(&items).hashes());
         let items = items.into_iter().map(|item| self.record(&state, item));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = located_calls(&state);
@@ -175,9 +175,9 @@ impl Backups {
             for record in [about].into_iter().chain(records) {
                 out.record(&record).await?;
             }
-            let announced = apps.missing_files.hashes();
+            let promised = &needed - &apps.missing_files.hashes();
             for sha256 in files {
-                if backups.write_file(&sha256, &mut out).await? || announced.contains(&sha256) {
+                if backups.write_file(&sha256, &mut out).await? || !promised.contains(&sha256) {
                     continue;
                 }
                 warn!(sha256, "no controller has an intact copy of this file");

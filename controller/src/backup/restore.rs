@@ -34,7 +34,7 @@ use super::{
     file::{BadBackup, Content, Head, PassphraseKey, Sealer},
     plan::Plan,
     stick,
-    wheels::Files,
+    wheels::{Files, all_hashes},
 };
 use crate::{
     http::ApiError,
@@ -308,7 +308,7 @@ impl Backups {
                 count = calls
             ));
         }
-        let files = Files::of(&items);
+        let (files, hashes) = (Files::of(&items), all_hashes(&items));
         let images = backup.about.images.into_iter();
         let images = images
             .filter(|image| items.iter().any(|item| item.runs(image)))
@@ -335,7 +335,7 @@ impl Backups {
             self.track(user, restoration).await?;
         }
         // Whatever is selected, the backup may have the only intact copy of a file that is in use.
-        let wanted = &files.hashes() | &self.bramble.memory().lost_files;
+        let wanted = &hashes | &self.bramble.memory().lost_files;
         if let Some((file, key)) = backup.file.clone().filter(|_| !wanted.is_empty()) {
             self.store_wheels(file, key, wanted).await?;
         }

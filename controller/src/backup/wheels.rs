@@ -29,6 +29,13 @@ const MAX_NAMED: usize = 12;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Files(Vec<(String, Message)>);
 
+/// Returns the hashes of the [`Files`] of `items`, and of their optional ones.
+pub(super) fn all_hashes(items: &[Item]) -> BTreeSet<String> {
+    let mut hashes = Files::of(items).hashes();
+    hashes.extend(items.iter().flat_map(Item::optional_files));
+    hashes
+}
+
 impl Files {
     pub(super) fn of<'a>(items: impl IntoIterator<Item = &'a Item>) -> Self {
         Self(items.into_iter().flat_map(Item::files).collect())

@@ -166,6 +166,9 @@ fn only_copy_stays_on_the_card_and_each_fix_ends_its_problem() {
             "{fix}"
         );
     }
+    // Only replaced versions have the damaged file now.
+    let backup = nodes.request(0, "POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
+    assert!(backup.status == 200 && !backup.headers.contains_key("x-bramble-incomplete"));
 }
 
 /// Deploys the function's unchanged folder as `bramble up` does, which attaches only the files that are asked for.

@@ -172,6 +172,16 @@ impl fmt::Display for Item {
 }
 
 impl Item {
+    /// Returns the hashes of the files that a function's replaced versions had. A backup is complete without them,
+    /// because a user can neither repair nor delete a damaged one.
+    pub fn optional_files(&self) -> impl Iterator<Item = String> {
+        let files = self
+            .function()
+            .into_iter()
+            .flat_map(|saved| saved.history.data_files());
+        files.map(|file| file.sha256.clone())
+    }
+
     /// Returns the hashes of the stored files that the item needs, each with a name for users.
     pub fn files(&self) -> Vec<(String, Message)> {
         match self {
@@ -182,14 +192,6 @@ impl Item {
                     let name = message!("backup.item-earlier-file", "an earlier file of {name}", name);
                     (file.sha256.clone(), name)
                 });
-                let replaced = function.history.data_files().map(|file| {
-                    let name = message!(
-                        "backup.item-version-file",
-                        "a file of an earlier version of {name}",
-                        name
-                    );
-                    (file.sha256.clone(), name)
-                });
                 let sources = function.versions().filter_map(|(_, source)| source);
                 let data = sources.flat_map(|source| &source.data);
                 let current = data.map(|(path, stored)| {
@@ -197,7 +199,7 @@ impl Item {
                     (stored.file.sha256.clone(), name)
                 });
                 // A current file's name takes precedence.
-                let files: BTreeMap<_, _> = replaced.chain(earlier).chain(current).collect();
+                let files: BTreeMap<_, _> = earlier.chain(current).collect();
                 files.into_iter().collect()
             }
             _ => Vec::new(),

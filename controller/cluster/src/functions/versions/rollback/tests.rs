@@ -468,7 +468,8 @@ fn a_backup_holds_the_version_that_serves_and_the_history() {
         shop.put(upload.unwrap().action.unwrap(), Extras::default());
         shop.judge(Some(Stage::Failed));
         let items = backup::items(&shop.world.state);
-        let hashes = BTreeSet::from_iter(items.iter().flat_map(Item::files).map(|(hash, _)| hash));
+        let needed = items.iter().flat_map(Item::files).map(|(hash, _)| hash);
+        let hashes = BTreeSet::from_iter(needed.chain(items.iter().flat_map(Item::optional_files)));
         assert_eq!(
             hashes,
             ["oldest", "old", "new"].map(|text| file(text).sha256).into()
