@@ -46,6 +46,8 @@ pub(super) struct Profile {
     pub(super) claim: Claim,
     /// The time limit of a call, if it is known.
     pub(super) time_limit: Option<Duration>,
+    /// Whether the function has a schedule whose runs get the default time limit.
+    pub(super) has_long_runs: bool,
     namespace: String,
     function: String,
     version: u64,
@@ -70,6 +72,8 @@ impl Profile {
                 .spec
                 .exec_timeout()
                 .or(desired.source.and(Some(SOURCE_TIME_LIMIT))),
+            has_long_runs: desired.spec.schedule_annotation().is_some()
+                && desired.spec.own_time_limit().is_none(),
             namespace: desired.spec.name.namespace().to_owned(),
             function: desired.spec.name.name().to_owned(),
             version: desired.version,
@@ -203,6 +207,7 @@ impl Replicas {
             let activity = activities.get(replica).copied().unwrap_or_default();
             tracked.demand.activity = activity;
             tracked.actual.in_flight = activity.in_flight;
+            tracked.actual.has_scheduled_run = activity.has_scheduled_run;
             if let Some(idle_for) = activity.idle_for {
                 tracked.demand.used_at = Some(now.saturating_sub(idle_for));
             }

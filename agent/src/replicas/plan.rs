@@ -4,7 +4,11 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
-use api::{Generation, ReplicaId, leader::sync::DesiredReplica};
+use api::{
+    Generation, ReplicaId,
+    leader::sync::DesiredReplica,
+    queue::runs::{DEFAULT_LIMIT, LIMIT_GRACE},
+};
 
 use super::state::ReplicaState;
 pub use crate::engine::Step;
@@ -19,6 +23,9 @@ pub const ROUTES_SETTLE: Duration = Duration::from_millis(1500);
 
 /// The time limit for an unresponsive replica to exit. Such a replica needs no time to finish calls.
 pub const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(10);
+
+/// How long a scheduled run may keep a replica busy, unless the function's own time limit is longer.
+pub(super) const SCHEDULED_RUN: Duration = DEFAULT_LIMIT.saturating_add(LIMIT_GRACE);
 
 /// The replicas that this node was ordered to run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,6 +50,8 @@ pub struct Actual {
     pub routable: bool,
     /// The number of invocations in flight.
     pub in_flight: u32,
+    /// Whether one of them is a scheduled run.
+    pub has_scheduled_run: bool,
     /// Whether the replica must be restarted because it stopped responding.
     pub must_restart: bool,
 }
@@ -132,6 +141,8 @@ pub(crate) fn drained_at(actual: &Actual, grace: Duration, now: Now) -> Now {
         since
     } else if actual.in_flight == 0 {
         since + ROUTES_SETTLE
+    } else if actual.has_scheduled_run {
+        since + grace.max(ROUTES_SETTLE + SCHEDULED_RUN)
     } else {
         since + grace.max(ROUTES_SETTLE)
     }

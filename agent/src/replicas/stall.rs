@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use gateway::Activity;
 
-use super::plan::{Now, ROUTES_SETTLE};
+use super::plan::{Now, ROUTES_SETTLE, SCHEDULED_RUN};
 
 /// The time allowed for a response that is being streamed, if the function has no time limit. It is the gateway's
 /// default limit for the start of a response.
@@ -39,6 +39,7 @@ impl Calls {
             in_flight,
             unanswered,
             answered,
+            has_scheduled_run,
             ..
         } = self.activity;
         if in_flight == 0 {
@@ -51,6 +52,11 @@ impl Calls {
         } else {
             STREAM_LIMIT
         };
-        now < since + ROUTES_SETTLE + self.time_limit.unwrap_or(default)
+        let least = if has_scheduled_run {
+            SCHEDULED_RUN
+        } else {
+            Duration::ZERO
+        };
+        now < since + ROUTES_SETTLE + self.time_limit.unwrap_or(default).max(least)
     }
 }

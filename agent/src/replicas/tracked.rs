@@ -7,7 +7,7 @@ use api::{Memory, Message, leader::sync::Phase, memory::Residence};
 use super::{
     entries::{Demand, Profile},
     history::{History, backoff},
-    plan::{Actual, Now, Step},
+    plan::{Actual, Now, SCHEDULED_RUN, Step},
     runs::RunCounts,
     state::Stop,
     trial::Trial,
@@ -167,6 +167,8 @@ impl TrackedReplica {
             .adopted_at
             .zip(self.actual.seen.as_ref())
             .map(|(at, seen)| at + self.time_limit().unwrap_or(seen.grace).min(seen.grace));
+        let run_ends = self.adopted_at.filter(|_| self.profile.has_long_runs);
+        let handlers_end = handlers_end.max(run_ends.map(|at| at + SCHEDULED_RUN));
         self.unload_retry_at.max(handlers_end.unwrap_or_default())
     }
 

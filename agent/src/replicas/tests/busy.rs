@@ -1,6 +1,7 @@
 //! Tests the liveness probe against a server that handles one request at a time.
 
 use super::*;
+use crate::replicas::plan::{Actual, drained_at};
 
 /// The time from one probe that times out to the next.
 const PERIOD: u64 = 3;
@@ -98,4 +99,24 @@ fn busy_replica_leaves_the_route_even_if_its_readiness_probe_passes() {
         world.replicas.record_probe(R1, &run, kind, result, world.now);
         assert_eq!(world.phase(R1), phase);
     }
+}
+
+#[test]
+fn scheduled_run_outlasts_the_time_that_calls_get_to_drain_or_respond() {
+    let run = Activity {
+        has_scheduled_run: true,
+        ..WAITING
+    };
+    assert_eq!(restarted_at(&mut limited(), 300, |_| run), None);
+
+    let stops_at = |has_scheduled_run| {
+        let actual = Actual {
+            routable: true,
+            in_flight: 1,
+            has_scheduled_run,
+            ..Actual::default()
+        };
+        drained_at(&actual, secs(60), secs(0))
+    };
+    assert!(stops_at(false) == secs(60) && stops_at(true) > secs(300));
 }
