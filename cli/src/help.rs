@@ -8,7 +8,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Everyday commands", &["login", "new", "up", "invoke", "logs", "functions", "app", "nodes", "problems"]),
     ("Back up and update", &["backup", "restore", "update"]),
     ("Deploy and manage functions", &["store", "deploy", "describe", "why", "versions", "rollback", "scale", "protect", "unprotect", "remove"]),
-    ("Run scripts, jobs and queued calls", &["run", "map", "job", "calls"]),
+    ("Run scripts, jobs and queued calls", &["run", "map", "job", "calls", "runs"]),
     ("Manage data, packages and images", &["secret", "kv", "earlier-files", "package", "image"]),
     ("Manage classes and accounts", &["class", "user", "namespace", "token", "password", "logout"]),
     ("Look after the nodes", &["identify", "doctor", "reboot", "shutdown", "replace", "recover"]),

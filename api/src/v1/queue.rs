@@ -46,7 +46,8 @@ pub struct DroppedRuns {
     pub reason: Message,
 }
 
-/// One scheduled run, or consecutive runs that were skipped or missed for the same reason.
+/// One scheduled run, or consecutive runs that were skipped or missed for the same reason. Times are in the bramble's
+/// time zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScheduledRun {
     /// The time when the run was due.

@@ -131,6 +131,8 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Unprotect(functions::protection::UnprotectArgs),
     /// Run a function's script in this terminal
     Run(runs::RunArgs),
+    /// List a function's last scheduled runs, with their results
+    Runs(functions::scheduled::RunsArgs),
     /// Show or set the time limit for console runs
     RunLimit(runs::LimitArgs),
     /// Restore a function's files that were replaced or set aside
@@ -254,6 +256,7 @@ async fn dispatch(
         Command::Protect(args) => functions::protection::protect(args, out).await,
         Command::Unprotect(args) => functions::protection::unprotect(args, out).await,
         Command::Run(args) => runs::run(args, out).await,
+        Command::Runs(args) => functions::scheduled::list(args, out).await,
         Command::RunLimit(args) => runs::limit(args, out).await,
         Command::EarlierFiles(command) => functions::earlier_files::run(command, out).await,
         Command::Map(args) => jobs::map::map(args, out).await,

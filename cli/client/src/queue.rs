@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::v1::{CallSelection, CallState, DeletedCalls, QueuedCall, QueuedRequest, RetriedCalls};
+use api::v1::{CallOrigin, CallSelection, CallState, DeletedCalls, QueuedCall, QueuedRequest, RetriedCalls};
 use clap::{ArgGroup, Args, Subcommand};
 use http::Method;
 
@@ -194,6 +194,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         Column::new("FUNCTION"),
         Column::new("STATE"),
         Column::new("QUEUED").drop_priority(1),
+        Column::new("ORIGIN").drop_priority(2),
         Column::new("ATTEMPTS").right().drop_priority(3),
         Column::new("NEXT").drop_priority(2),
         Column::new("REASON").flexible(),
@@ -203,6 +204,13 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
             CallState::Waiting => ("waiting", Tone::Plain),
             CallState::Running => ("running", Tone::Good),
             CallState::Failed => ("dead letter", Tone::Bad),
+        };
+        let origin = match call.origin {
+            Some(CallOrigin::Request) => "request",
+            Some(CallOrigin::Callback) => "callback",
+            Some(CallOrigin::Mqtt) => "MQTT",
+            Some(CallOrigin::Event) => "event",
+            None => "-",
         };
         let next = call.next_attempt_seconds.map(Duration::from_secs);
         let next = next.map(|delay| format!("in {}", human::duration(delay)));
@@ -220,6 +228,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
             call.function.as_str().into(),
             Cell::toned(state, tone),
             human::ago(&call.queued_at, human::now()).into(),
+            origin.into(),
             call.attempts.to_string().into(),
             next.unwrap_or_default().into(),
             reasons.join(": ").into(),

@@ -3,13 +3,13 @@
 use std::{io::ErrorKind, time::Duration};
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, NodeId, Timestamp,
     encoding::versioned::encode,
     leader::sync::CallError,
     message,
     queue::{
         runs::{LIMIT_GRACE, MAX_OUTPUT_BYTES, PROGRESS_PATH, ProgressRequest, log_tag},
-        schedule::CRON,
+        schedule::{CRON, local_time},
     },
     v1::ScheduledRun,
 };
@@ -78,9 +78,19 @@ async fn list(
         let name = format!("{name}.{namespace}");
         ApiError::not_found(message!("functions.not-found", "function {name} not found", name))
     })?;
-    // A value may have become a secret after it was printed.
-    for text in runs.iter_mut().flat_map(|run| [&mut run.log, &mut run.response]) {
-        *text = mask.apply(text).into_owned();
+    let zone = queue.bramble.clock.zone(&state);
+    for run in &mut runs {
+        // A value may have become a secret after it was printed.
+        for text in [&mut run.log, &mut run.response] {
+            *text = mask.apply(text).into_owned();
+        }
+        for time in [&mut run.due]
+            .into_iter()
+            .chain(&mut run.last_due)
+            .chain(&mut run.started)
+        {
+            *time = local_time(Timestamp::from_rfc3339(time).unwrap_or_default(), &zone);
+        }
     }
     Ok(Json(runs))
 }

@@ -1,4 +1,4 @@
-// The "Runs when" tab: a function's schedule with its next runs, its events, its MQTT topics and its public access.
+// The "Runs when" tab: a function's schedule with its next and last runs, its events, its MQTT topics and its public access.
 
 import { $, h, say } from "../dom.js";
 import { Refusal, get, may } from "../api.js";
@@ -8,6 +8,7 @@ import { eventsForm } from "./events.js";
 import { PLAIN, collapsed, items, labelled, toggle } from "./fields.js";
 import { annotation, label, sentence, settingsForm } from "./form.js";
 import { publicPort } from "./public-port.js";
+import { runsCard } from "./runs.js";
 import { dateAndTime, describe, describeRun } from "./schedule.js";
 import { scheduleField } from "./schedule-field.js";
 import { t } from "../texts.js";
@@ -56,12 +57,13 @@ function topicsControl() {
 export function triggersPanel({ name, namespace, path, save, reload }) {
   const schedule = scheduleControl();
   const missed = annotation("bramble.missed-runs", toggle(t("triggers.catch_up"), { on: "once", off: "", isOn: (value) => value === "once", hint: t("triggers.catch_up_hint") }));
+  const overlap = annotation("bramble.overlapping-runs", toggle(t("triggers.overlap"), { on: "true", off: "", isOn: (value) => value.toLowerCase() === "true", hint: t("triggers.overlap_hint") }));
   const topics = topicsControl();
   const isPublic = label("bramble.public", toggle(t("triggers.public"), { on: "true", off: "", isOn: (value) => value.toLowerCase() === "true" }));
   const forms = {
     schedule: settingsForm(byId("schedule-form"), {
-      controls: [schedule, missed],
-      content: [schedule.element, byId("schedule-preview"), collapsed(t("controls.advanced"), missed.element)],
+      controls: [schedule, missed, overlap],
+      content: [schedule.element, byId("schedule-preview"), collapsed(t("controls.advanced"), missed.element, overlap.element)],
       save,
       update: () => previewAfter(AFTER_KEY_MS),
     }),
@@ -70,6 +72,7 @@ export function triggersPanel({ name, namespace, path, save, reload }) {
     public: settingsForm(byId("public-form"), { controls: [isPublic], content: [isPublic.element], save }),
   };
   const showPort = publicPort({ name, namespace });
+  const showRuns = runsCard(byId("runs-card"));
 
   let saved = "";
   let isShown = false;
@@ -120,6 +123,15 @@ export function triggersPanel({ name, namespace, path, save, reload }) {
     if (isShown) timer = window.setTimeout(fetchPreview, delay, turn);
   }
 
+  async function fetchRuns() {
+    try {
+      showRuns(await get(`${path}/scheduled-runs`));
+    } catch (error) {
+      // The last list stays until the next refresh.
+      if (!(error instanceof Refusal)) throw error;
+    }
+  }
+
   /** @param {Status} status */
   function showStatus({ last, problem, notice, notice_i18n: noticeId, dropped }) {
     const lines = [
@@ -146,9 +158,14 @@ export function triggersPanel({ name, namespace, path, save, reload }) {
     start() {
       isShown = true;
       previewAfter(0);
+      fetchRuns();
       if (may("view_nodes")) showPort();
       // No event reports a run, a change of the clock or the state of the broker.
-      refresher = window.setInterval(() => document.hidden || reload(), REFRESH_MS);
+      refresher = window.setInterval(() => {
+        if (document.hidden) return;
+        reload();
+        fetchRuns();
+      }, REFRESH_MS);
     },
     stop() {
       isShown = false;

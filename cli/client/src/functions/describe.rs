@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use api::{functions::openfaas::FunctionResources, leader::sync::Phase, v1};
 use clap::Args;
 
+use super::scheduled;
 use crate::{
     connection::connect::{self, Api, Named},
     failure::Failure,
@@ -96,10 +97,25 @@ pub(crate) async fn describe(args: DescribeArgs, out: &Out) -> Result<(), Failur
     }
     let function = read(&api, &name).await?;
     let url = format!("{}/function/{}", api.base(), connect::display_name(&name));
-    print(&function, &url, out)
+    let mut runs: Vec<v1::ScheduledRun> = Vec::new();
+    if function.trigger.is_some() {
+        // A leader of the previous release keeps no history.
+        runs = api.get(&scheduled::path(&name)).await.unwrap_or_default();
+    }
+    print(
+        &function,
+        runs.iter().find(|run| run.result != v1::ScheduledResult::Skipped),
+        &url,
+        out,
+    )
 }
 
-fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
+fn print(
+    function: &v1::Function,
+    last_run: Option<&v1::ScheduledRun>,
+    url: &str,
+    out: &Out,
+) -> Result<(), Failure> {
     let now = human::now();
     let status = &function.status;
     let field = |label: &str, value: &str| {
@@ -153,6 +169,13 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
         let remarks = remarks.map(|remark| remark.as_ref().map(|remark| format!("; {remark}")));
         let rest: String = [last, next].into_iter().chain(remarks).flatten().collect();
         field("Triggered by", &format!("{}{rest}", trigger.by))?;
+        if let Some(run) = last_run {
+            let (summary, name) = (
+                scheduled::summary(run),
+                connect::format_name(&status.name, &status.namespace),
+            );
+            field("Last run", &format!("{summary} (see `bramble runs {name}`)"))?;
+        }
         if let Some(dropped) = &trigger.dropped {
             let (count, last) = (dropped.count, human::ago(&dropped.last, now));
             field(

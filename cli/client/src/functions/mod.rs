@@ -11,6 +11,7 @@ pub(super) mod list;
 pub(super) mod logs;
 pub(super) mod new;
 pub(super) mod protection;
+pub(super) mod scheduled;
 pub(super) mod secret;
 pub(super) mod sleep;
 pub(super) mod stack;
