@@ -538,6 +538,9 @@ impl SyncLoop {
             peaks: orders.peaks,
             jobs,
         });
+        if let Some(zone) = orders.time_zone {
+            self.outputs.orders.set_time_zone(zone);
+        }
         let Some(desired) = orders.desired else {
             return true;
         };

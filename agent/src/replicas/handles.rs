@@ -132,6 +132,8 @@ pub(crate) struct OrderSink {
     replicas: SharedReplicas,
     secrets: watch::Sender<Option<Needed<SecretFiles>>>,
     source_code: watch::Sender<Option<Needed<SourceFiles>>>,
+    /// The bramble's time zone, once a leader has sent it.
+    time_zone: Arc<Mutex<Option<String>>>,
 }
 
 impl OrderSink {
@@ -140,6 +142,7 @@ impl OrderSink {
             replicas,
             secrets: watch::Sender::default(),
             source_code: watch::Sender::default(),
+            time_zone: Arc::default(),
         }
     }
 
@@ -165,7 +168,7 @@ impl OrderSink {
         desired: BTreeMap<ReplicaId, DesiredReplica>,
     ) -> Result<(), OlderGeneration> {
         let secrets = secrets::wanted(desired.values());
-        let source_code = sources::wanted(desired.values());
+        let source_code = sources::wanted(desired.values(), self.time_zone.lock().as_deref());
         // The lock keeps a replica from starting on the files of the previous orders.
         let mut replicas = self.replicas.lock();
         replicas.order(generation, desired, self.replicas.now())?;
@@ -174,6 +177,19 @@ impl OrderSink {
         drop(replicas);
         self.replicas.wake_reconciler();
         Ok(())
+    }
+
+    /// Passes the bramble's time zone on to the replicas with source code, which keep running.
+    pub(crate) fn set_time_zone(&self, zone: String) {
+        let mut known = self.time_zone.lock();
+        if known.as_ref() != Some(&zone) {
+            self.source_code.send_modify(|wanted| {
+                for order in wanted.iter_mut().flat_map(BTreeMap::values_mut) {
+                    order.time_zone = Some(zone.clone());
+                }
+            });
+            *known = Some(zone);
+        }
     }
 
     /// Accepts the leader's hints on which replicas to start first, and which sandboxes to keep ready.

@@ -440,6 +440,9 @@ pub struct Orders {
     /// The time limit for jobs in seconds, or `None` for the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_limit_s: Option<u32>,
+    /// The bramble's time zone, such as `Europe/Berlin`. A leader of the previous release omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
     /// Always true. Only the previous release reads it, and would otherwise send no [brief](SyncRequest::brief)
     /// requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

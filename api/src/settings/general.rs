@@ -19,7 +19,7 @@ pub struct PortalName {
     pub usual: String,
 }
 
-/// The time zone for quiet hours and for schedules that do not specify one.
+/// The time zone for quiet hours, and for schedules and source functions that do not specify one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TimeZone {

@@ -404,6 +404,7 @@ fn sync_responses_match_their_golden_files() {
         route_changes: None,
         job_callers: [].into(),
         job_limit_s: None,
+        time_zone: None,
         app_memory: None,
         accepts_brief: false,
         accepts_changed_replicas: false,

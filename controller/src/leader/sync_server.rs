@@ -164,8 +164,9 @@ fn propose_in_background(bramble: &Bramble, action: Action) {
     }
 }
 
-/// Completes `orders` with data from the leader's memory.
+/// Completes `orders` with data from the leader's memory and system.
 fn complete_orders(bramble: &Bramble, orders: &mut Orders, state: &State, to: NodeId) {
+    orders.time_zone.get_or_insert_with(|| bramble.clock.own_zone());
     bramble
         .memory()
         .complete(orders, state, to, bramble.clock.lights(state));

@@ -25,6 +25,8 @@ pub(crate) struct Children {
     running: RefCell<HashMap<Pid, oneshot::Sender<ExitStatus>>>,
     /// The sandbox's parent interpreter, which outlives the function.
     pub(crate) parent: RefCell<Option<Parent>>,
+    /// The value of `TZ` for new children, unless they inherit the watchdog's.
+    pub(crate) time_zone: RefCell<Option<String>>,
 }
 
 /// A process's exit status. Displayed in Go's wording, as in OpenFaaS: `exit status 3` or `signal: killed`.
@@ -71,6 +73,7 @@ impl Children {
         self: &Rc<Self>,
         command: &mut Command,
     ) -> io::Result<(Child, Group, oneshot::Receiver<ExitStatus>)> {
+        command.envs(self.time_zone.borrow().as_deref().map(|zone| ("TZ", zone)));
         let child = command.process_group(0).spawn()?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let leader = pid.ok_or_else(|| io::Error::other("the system returned an invalid process ID"))?;
@@ -85,7 +88,7 @@ impl Children {
         streams: [BorrowedFd<'_>; 3],
     ) -> Option<(Group, oneshot::Receiver<ExitStatus>)> {
         let parent = self.parent.take()?;
-        let Ok(leader) = parent.fork(folder, streams) else {
+        let Ok(leader) = parent.fork(folder, self.time_zone.borrow().as_deref(), streams) else {
             parent.kill();
             return None;
         };

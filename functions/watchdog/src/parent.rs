@@ -87,7 +87,12 @@ impl Parent {
 
     /// Forks an interpreter for the code in `folder`. It becomes a child of the watchdog, and leads a process group.
     /// After an error, no fork uses the `streams`.
-    pub(crate) fn fork(&self, folder: &str, streams: [BorrowedFd<'_>; 3]) -> io::Result<Pid> {
+    pub(crate) fn fork(
+        &self,
+        folder: &str,
+        time_zone: Option<&str>,
+        streams: [BorrowedFd<'_>; 3],
+    ) -> io::Result<Pid> {
         let (mut private, theirs) = UnixStream::pair()?;
         self.send_descriptors(&[streams[0], streams[1], streams[2], theirs.as_fd()])?;
         drop(theirs);
@@ -95,7 +100,7 @@ impl Parent {
         let pid = Pid::from_raw(pid.max(0)).filter(|pid| !pid.is_init());
         let pid = pid.ok_or(ErrorKind::InvalidData)?;
         let mut request = folder.as_bytes().to_vec();
-        for (name, value) in env::vars_os() {
+        for (name, value) in env::vars_os().chain(time_zone.map(|zone| ("TZ".into(), zone.into()))) {
             if !matches!(name.to_str(), Some(EXIT_WITH_STDIN | METRICS_PORT | PRIVATE_TMP)) {
                 request.push(0);
                 request.extend([name.as_bytes(), value.as_bytes()].join(&b'='));

@@ -3,6 +3,7 @@
 //! ```text
 //! <home>/hello.openfaas-fn@5/current          which code runs: `9`, and in a second line perhaps `fallback 7`
 //! <home>/hello.openfaas-fn@5/9/handler.py     the replicas of version 5 find it as /home/app/function/9/handler.py
+//! <home>/hello.openfaas-fn@5/zone             the bramble's time zone
 //! ```
 
 mod folder;
@@ -12,6 +13,7 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs, io,
     path::PathBuf,
     sync::Arc,
 };
@@ -33,7 +35,7 @@ use super::{
     store::Target,
 };
 use crate::{
-    engine::{EngineError, Progress},
+    engine::{EngineError, Progress, publish_file},
     folders::{FunctionVersion, entries},
 };
 use folder::Contents;
@@ -43,12 +45,16 @@ pub(crate) use pointer::{Mode, Pointer};
 /// Large enough for the saved code and its fallback at the maximum size, even if half of the characters need escaping.
 const MAX_RESPONSE_BYTES: usize = 8 * MAX_SOURCE_BYTES;
 
+/// The file that names the bramble's time zone.
+const ZONE_FILE: &str = "zone";
+
 /// What the orders say about the code of one version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Order {
     source: u64,
     fallback: Option<CodeFallback>,
     is_update: bool,
+    pub(crate) time_zone: Option<String>,
 }
 
 /// The code that the replicas of one version can see.
@@ -91,12 +97,16 @@ pub fn home(node: NodeId) -> PathBuf {
 }
 
 /// Returns the code that the desired replicas need.
-pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> Needed<SourceFiles> {
+pub(crate) fn wanted<'a>(
+    desired: impl Iterator<Item = &'a DesiredReplica>,
+    time_zone: Option<&str>,
+) -> Needed<SourceFiles> {
     let orders = desired.filter_map(|replica| {
         let order = Order {
             source: replica.source?,
             fallback: replica.fallback,
             is_update: replica.is_update,
+            time_zone: time_zone.map(str::to_owned),
         };
         Some((FunctionVersion::of(replica), order))
     });
@@ -154,7 +164,31 @@ impl SourceFiles {
         }
     }
 
+    /// Writes the time zone. Unlike the code, it never waits for a download.
+    async fn write_time_zone(&self, target: &Target, zone: String) -> Result<(), Problem> {
+        let file = target.owner.folder(&self.store.home).join(ZONE_FILE);
+        if fs::read(file).is_ok_and(|written| written == zone.as_bytes()) {
+            return Ok(());
+        }
+        let written = self.store.write(target, move |directory, _| {
+            publish_file(&directory.join(ZONE_FILE), zone.as_bytes())
+        });
+        written.await.map_err(|error| self.unwritable(&error))
+    }
+
+    fn unwritable(&self, error: &io::Error) -> Problem {
+        let what = message!(
+            "replicas.source-unwritable",
+            "failed to store source code in {path}",
+            path = self.store.home.display()
+        );
+        Problem::Failed(Message::join(": ", [what, error.to_string().into()]))
+    }
+
     async fn fetch(&self, target: &Target, order: &Order) -> Result<(), Problem> {
+        if let Some(zone) = order.time_zone.clone() {
+            self.write_time_zone(target, zone).await?;
+        }
         let request = SourceRequest {
             function: target.owner.function.clone(),
             version: Some(target.owner.version),
@@ -197,14 +231,7 @@ impl SourceFiles {
                 contents.write(directory, &cache)
             }
         });
-        written.await.map_err(|error| {
-            let what = message!(
-                "replicas.source-unwritable",
-                "failed to store source code in {path}",
-                path = self.store.home.display()
-            );
-            Problem::Failed(Message::join(": ", [what, error.to_string().into()]))
-        })?;
+        written.await.map_err(|error| self.unwritable(&error))?;
         delay.map_or(Ok(()), |delay| Err(Problem::Delayed(delay)))
     }
 

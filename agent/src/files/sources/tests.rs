@@ -138,6 +138,7 @@ fn fallback_with_the_number_of_other_code_is_never_confused_with_it() {
 fn replica_starts_on_the_fallback_while_the_saved_code_is_delayed() {
     let can_start = |current: &str, fallback: Option<(u64, bool)>| {
         let order = Order {
+            time_zone: None,
             source: 9,
             fallback: fallback.map(|(version, is_rejected)| CodeFallback { version, is_rejected }),
             is_update: false,

@@ -138,6 +138,7 @@ impl Leader {
             avoid: [].into(),
             job_callers: [].into(),
             job_limit_s: None,
+            time_zone: None,
             app_memory: None,
             accepts_brief: true,
             accepts_changed_replicas: true,

@@ -241,6 +241,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         job_callers: BTreeSet::new(),
         job_limit_s: Some(state.job_limits().time_limit_s)
             .filter(|limit| *limit != api::jobs::JobLimits::default().time_limit_s),
+        time_zone: state.time_zone().map(str::to_owned),
         accepts_brief: true,
         accepts_changed_replicas: true,
         brief: request.brief,

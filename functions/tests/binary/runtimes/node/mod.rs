@@ -201,6 +201,31 @@ fn tz_variable_selects_the_time_zone() {
 }
 
 #[test]
+fn runtimes_follow_the_time_zone_of_the_bramble_unless_tz_is_set() {
+    let python = "import datetime\ndef handle(req): return f'{datetime.datetime.fromtimestamp(0):%H}'";
+    let javascript = "module.exports = () => new Date(0).toLocaleTimeString('de-DE').slice(0, 2)";
+    for (runtime, handler) in [
+        ("python", ("handler.py", python)),
+        ("javascript", ("handler.js", javascript)),
+        ("shell", ("handler.sh", "date -d @0 +%H")),
+    ] {
+        let (follower, fixed) = (
+            start(runtime, &[], &[handler]),
+            start(runtime, &[("TZ", "UTC")], &[handler]),
+        );
+        for (zone, hour) in [("Asia/Tokyo", "09"), ("Europe/Berlin", "01"), ("Mars/Base", "00")] {
+            for function in [&fixed, &follower] {
+                fs::write(function.1.path().join("zone"), zone).unwrap();
+            }
+            assert_eq!(fixed.0.get("").text().trim(), "00", "{runtime}");
+            wait::until(&format!("{runtime} to use {zone}"), || {
+                follower.0.get("").text().trim() == hour
+            });
+        }
+    }
+}
+
+#[test]
 fn fetch_is_more_lenient_than_the_standard() {
     let function = UserFunction::javascript(&format!(
         "module.exports = async () => {{

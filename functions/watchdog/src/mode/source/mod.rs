@@ -10,7 +10,7 @@
 //!               version    enforces the timeout
 //! ```
 //!
-//! This file passes calls on. The other methods of [`Source`] are in [`versions`], [`trial`] and [`files`].
+//! This file passes calls on. The other methods of [`Source`] are in [`versions`], [`trial`], [`files`] and [`zone`].
 
 mod choice;
 mod failure;
@@ -22,6 +22,7 @@ mod pool;
 mod time_limits;
 mod trial;
 mod versions;
+mod zone;
 
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -43,6 +44,7 @@ use self::jobs::{TASK, Workers};
 use self::pool::{Launcher, Pool};
 use self::time_limits::Client;
 use self::trial::Trial;
+use self::zone::Zone;
 use super::http::{keep_end_to_end, time_limit};
 use super::{error_response, set_duration};
 use crate::children::Children;
@@ -84,6 +86,7 @@ pub(crate) struct Source {
     launcher: Rc<Launcher>,
     exec_timeout: Option<Duration>,
     current: RefCell<Current>,
+    zone: RefCell<Zone>,
     /// The interpreters of ordinary calls.
     serving: RefCell<Rc<Pool>>,
     /// The interpreters of calls that ask for the saved code while its fallback serves.
@@ -127,6 +130,7 @@ impl Source {
         Rc::new(Self {
             exec_timeout: config.exec_timeout,
             current: RefCell::default(),
+            zone: RefCell::default(),
             serving: RefCell::new(Pool::new(&launcher, "")),
             unserved: RefCell::default(),
             launcher,

@@ -38,6 +38,7 @@ impl Source {
             self.recover_memory(false);
         }
         let text = fs::read_to_string(self.launcher.folder.join("current"))?;
+        self.follow_zone();
         if text != self.current.borrow().text {
             let next = self.current.borrow().followed_by(text);
             if next.saved != self.current.borrow().saved {

@@ -6,6 +6,7 @@ and the watchdog then starts new interpreters.
 
 import posix
 import sys
+import time
 
 import _bramble
 from _bramble import calls  # noqa: F401 - Every fork needs it.
@@ -143,6 +144,8 @@ def enter(folder: str, variables: dict[bytes, bytes]) -> None:
         is_suitable = not conflicts.exist(variables, folder, packages)
         if is_suitable:
             recorder.set_environment(variables | ({b"BRAMBLE_PYTHON_PACKAGES": ":".join(packages).encode()} if packages else {}))
+            if b"TZ" in variables:
+                time.tzset()
     except (OSError, ValueError):
         is_suitable = False
     if not is_suitable:

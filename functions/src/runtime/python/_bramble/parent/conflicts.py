@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 # This includes `BRAMBLE_PYTHON_FORK`, with which a function opts out.
 EARLY_VARIABLES = tuple(
     b"""BLIS_ BRAMBLE_CONSOLE BRAMBLE_PYTHON FREETYPE_ GCONV_ GFORTRAN_ GLIBC_ GOMP_ GOTO LANG= LANGUAGE= LC_ LD_ LOCPATH= MALLOC_ MKL_
-    NPY_ NUMPY_ OMP_ OPENBLAS_ OPENSSL_ PATH= SQLITE_ SSL TMPDIR= TZ= TZDIR=""".split()
+    NPY_ NUMPY_ OMP_ OPENBLAS_ OPENSSL_ PATH= SQLITE_ SSL TMPDIR= TZDIR=""".split()
 )
 # Packages whose purpose is to change other modules or the environment.
 PATCHERS = {"dotenv", "eventlet", "freezegun", "gevent", "pyfakefs", "truststore", "wrapt"}
