@@ -80,6 +80,10 @@ fn decide(queue: &Queue, is_stopping: bool) -> Pass {
         is_leading: !is_stopping && bramble.is_leader_with_quorum(),
         can_record: has_schedules && bramble.controllers_are_current(),
     };
+    let leader = bramble.raft.leadership().borrow().leader;
+    if leader.is_some_and(|leader| leader != bramble.id) && !bramble.standstill.is_active() {
+        queue.triggers().note_other_leader(turn.now);
+    }
     let mut runner = queue.runner.lock();
     let pass = runner.pass(&state, &mut queue.triggers(), turn);
     queue.gateway.claim_scheduled(runner.claims());

@@ -1,216 +1,186 @@
 //! The five fields of a crontab line, and the times that they select.
 //!
 //! The fields follow robfig/cron, which OpenFaaS's cron connector uses. `L`, `W`, `#` and Sunday as 7 are extensions.
+//! `croner` evaluates them in local time, and this module applies the rules of Debian's cron to changes of the offset.
 
-use jiff::{
-    SignedDuration, Timestamp,
-    civil::{Date, DateTime, Weekday},
-    tz::TimeZone,
-};
+use croner::{Cron, parser::CronParser};
+use jiff::{SignedDuration, Timestamp, tz::TimeZone};
+
+use super::CORRECTION;
 
 /// How far ahead to search. The rarest dates, such as a fifth Monday in February, are at most 40 years apart.
-const HORIZON_YEARS: i16 = 41;
+const HORIZON: SignedDuration = SignedDuration::from_hours(41 * 366 * 24);
 
-/// The values that a field may have.
-struct Field {
-    min: i8,
-    max: i8,
-    /// The last value of open-ended ranges such as `*` and `5/2`.
-    open_end: i8,
-    /// Names of the values, starting at `min`.
-    names: &'static [&'static str],
-}
+/// Without a limit, `croner` would search 3,000 years for a date that does not exist.
+const YEARS: &str = "1969-2199";
 
-const MINUTE: Field = Field::numbers(0, 59);
-const HOUR: Field = Field::numbers(0, 23);
-const DAY: Field = Field::numbers(1, 31);
-const NTH: Field = Field::numbers(1, 5);
-const MONTH: Field = Field {
-    names: &[
-        "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
-    ],
-    ..Field::numbers(1, 12)
-};
-const WEEKDAY: Field = Field {
-    open_end: 6,
-    names: &["sun", "mon", "tue", "wed", "thu", "fri", "sat"],
-    ..Field::numbers(0, 7)
-};
+/// The largest value of each field.
+const MAXIMA: [u8; 5] = [59, 23, 31, 12, 7];
 
-impl Field {
-    const fn numbers(min: i8, max: i8) -> Self {
-        Self {
-            min,
-            max,
-            open_end: max,
-            names: &[],
-        }
-    }
+/// More than any two offsets differ.
+const MAX_SHIFT: SignedDuration = SignedDuration::from_hours(48);
 
-    fn value(&self, text: &str) -> Option<i8> {
-        let mut named = (self.min..).zip(self.names);
-        let named = named.find_map(|(value, name)| text.eq_ignore_ascii_case(name).then_some(value));
-        let value = named.or_else(|| text.parse().ok());
-        value.filter(|value| (self.min..=self.max).contains(value))
-    }
-
-    /// Parses `*`, `5` or `1-5`, each with an optional step.
-    fn item(&self, text: &str) -> Option<Set> {
-        let (range, step) = match text.split_once('/') {
-            Some((range, step)) => (range, Some(step.parse().ok().filter(|step| *step > 0)?)),
-            None => (text, None),
-        };
-        let (first, last) = match range.split_once('-') {
-            Some((first, last)) => (self.value(first)?, self.value(last)?),
-            None if range == "*" => (self.min, self.open_end),
-            None => {
-                let first = self.value(range)?;
-                (first, step.map_or(first, |_| self.open_end.max(first)))
-            }
-        };
-        // Reject steps above the field's maximum. Users would expect `*/90` to run every 90 minutes, but it would not.
-        let step: usize = step.unwrap_or(1);
-        let is_valid = first <= last && step <= usize::from(self.max.unsigned_abs());
-        let values = (first..=last).step_by(step);
-        is_valid.then(|| Set(values.fold(0, |bits, value| bits | 1 << value)))
-    }
-
-    fn list(&self, text: &str) -> Option<Set> {
-        let mut items = text.split(',');
-        items.try_fold(Set(0), |all, item| Some(Set(all.0 | self.item(item)?.0)))
-    }
-}
-
-/// A bit set of numbers from 0 to 63.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Set(u64);
-
-impl Set {
-    fn contains(self, value: i8) -> bool {
-        self.0 >> value & 1 == 1
-    }
-}
-
-/// One item of the day-of-month or day-of-week field.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Days {
-    OfMonth(Set),
-    /// `L`: the last day of the month.
-    LastOfMonth,
-    /// `15W`: the weekday (Monday to Friday) closest to the 15th, within the same month.
-    NearestWorkday(i8),
-    OfWeek(Set),
-    /// `5L`: the last Friday of the month.
-    LastWeekday(i8),
-    /// `5#2`: the second Friday of the month.
-    NthWeekday(i8, i8),
-}
-
-impl Days {
-    fn of_month(item: &str) -> Option<Self> {
-        match item.strip_suffix('W') {
-            Some(day) => DAY.value(day).map(Self::NearestWorkday),
-            None if item == "L" => Some(Self::LastOfMonth),
-            None => DAY.item(item).map(Self::OfMonth),
-        }
-    }
-
-    fn of_week(item: &str) -> Option<Self> {
-        if let Some((weekday, nth)) = item.split_once('#') {
-            return Some(Self::NthWeekday(WEEKDAY.value(weekday)? % 7, NTH.value(nth)?));
-        }
-        match item.strip_suffix('L') {
-            Some(weekday) => Some(Self::LastWeekday(WEEKDAY.value(weekday)? % 7)),
-            None => WEEKDAY.item(item).map(Self::OfWeek),
-        }
-    }
-
-    fn includes(self, date: Date) -> bool {
-        let (day, last) = (date.day(), date.days_in_month());
-        let weekday = date.weekday().to_sunday_zero_offset();
-        match self {
-            Self::OfMonth(days) => days.contains(day),
-            Self::LastOfMonth => day == last,
-            Self::NearestWorkday(near) if near > last => false,
-            Self::NearestWorkday(near) => match date.weekday() {
-                Weekday::Saturday | Weekday::Sunday => false,
-                Weekday::Monday => near == day || near == day - 1 || (near == 1 && day == 3),
-                Weekday::Friday => near == day || near == day + 1 || (near == last && near == day + 2),
-                _ => near == day,
-            },
-            Self::OfWeek(days) => days.contains(weekday) || (weekday == 0 && days.contains(7)),
-            Self::LastWeekday(wanted) => weekday == wanted && day + 7 > last,
-            Self::NthWeekday(wanted, nth) => weekday == wanted && (day + 6) / 7 == nth,
-        }
-    }
-}
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
 
 /// A parsed crontab line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Crontab {
-    minutes: Set,
-    hours: Set,
-    months: Set,
-    /// The items of the day-of-month and day-of-week fields. A date needs to match only one item. Empty if neither
-    /// field restricts the day.
-    days: Vec<Days>,
+    cron: Box<Cron>,
+    /// Whether neither the minute nor the hour starts with `*`.
+    pub(super) is_fixed: bool,
 }
 
 impl Crontab {
-    pub(super) fn parse([minute, hour, day, month, weekday]: [&str; 5]) -> Option<Self> {
-        let restriction = |field: &str, item: fn(&str) -> Option<Days>| {
-            let items: Vec<_> = field.split(',').map(item).collect::<Option<_>>()?;
+    pub(super) fn parse(fields: [&str; 5]) -> Option<Self> {
+        // Reject steps above the field's maximum. Users would expect `*/90` to run every 90 minutes, but it would not.
+        for (field, max) in fields.into_iter().zip(MAXIMA) {
+            for (_, step) in field.split(',').filter_map(|item| item.split_once('/')) {
+                step.parse().ok().filter(|step: &u8| *step <= max)?;
+            }
+        }
+        // `croner` lifts the restriction of a day field only for a leading `*`, the connector also for `*/1` and `5,*`.
+        let days = |field: &str| {
             let is_any = field.split(',').any(|item| matches!(item, "*" | "*/1"));
-            Some(if is_any { Vec::new() } else { items })
+            format!("{}{field}", if is_any { "*," } else { "" })
         };
-        let days = [
-            restriction(day, Days::of_month)?,
-            restriction(weekday, Days::of_week)?,
-        ];
+        let [minute, hour, day, month, weekday] = fields;
+        // `croner` would read `0-SUN` as the whole week, and a leading `+` as "both day fields must match".
+        let weekday = weekday.to_ascii_uppercase().replace("-SUN", "-0");
+        let pattern = format!(
+            "0 {minute} {hour} {} {month} {} {YEARS}",
+            days(day),
+            days(&weekday)
+        );
+        let parser = CronParser::builder().sloppy_ranges(true).build();
         Some(Self {
-            minutes: MINUTE.list(minute)?,
-            hours: HOUR.list(hour)?,
-            months: MONTH.list(month)?,
-            days: days.concat(),
+            cron: Box::new(parser.parse(&pattern.replace('+', "")).ok()?),
+            is_fixed: !minute.starts_with('*') && !hour.starts_with('*'),
         })
     }
 
-    /// Returns the first matching time after `after`. A local time skipped by daylight saving never matches, and a
-    /// repeated one matches twice.
+    /// Returns the first run after `after`. If a change of offset skips a fixed time, it runs at the change, and if the
+    /// change repeats it, it runs only the first time.
     pub(super) fn next_after(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
-        let last_year = zone.to_datetime(after).year() + HORIZON_YEARS;
         let mut from = Timestamp::from_second(after.as_second() + 1).ok()?;
-        // Each iteration searches with a fixed UTC offset. A match counts only if it comes before the time zone's next
-        // change of offset.
-        loop {
+        // Each iteration searches with one UTC offset. A match counts only if it comes before the next change of offset.
+        while from.duration_since(after) < HORIZON {
             let offset = zone.to_offset(from);
-            let local = self.first_from(offset.to_datetime(from), last_year)?;
-            let found = offset.to_timestamp(local).ok()?;
-            match zone.following(from).next() {
-                Some(transition) if transition.timestamp() <= found => from = transition.timestamp(),
-                _ => return Some(found),
-            }
-        }
-    }
-
-    /// Returns the first matching local time at or after `from`.
-    fn first_from(&self, from: DateTime, last_year: i16) -> Option<DateTime> {
-        let from = from.checked_add(SignedDuration::from_secs(59)).ok()?;
-        let (mut date, mut earliest) = (from.date(), (from.hour(), from.minute()));
-        while date.year() <= last_year {
-            if !self.months.contains(date.month()) {
-                date = date.last_of_month();
-            } else if self.days.is_empty() || self.days.iter().any(|days| days.includes(date)) {
-                let hours = (earliest.0..24).filter(|hour| self.hours.contains(*hour));
-                let mut times = hours.flat_map(|hour| (0..60).map(move |minute| (hour, minute)));
-                if let Some((hour, minute)) =
-                    times.find(|time| *time >= earliest && self.minutes.contains(time.1))
-                {
-                    return Some(date.at(hour, minute, 0, 0));
+            let mut start = offset.to_datetime(from);
+            if self.is_fixed
+                && let Some(change) = zone.preceding(from.checked_add(SECOND).ok()?).next()
+            {
+                let change = change.timestamp();
+                let earlier = zone.to_offset(change.checked_sub(SECOND).ok()?);
+                if offset.duration_since(earlier).unsigned_abs() < CORRECTION {
+                    // Continue from the local time that the clock had reached.
+                    let reached = earlier.to_datetime(change);
+                    start = if change == from {
+                        reached
+                    } else {
+                        start.max(reached)
+                    };
                 }
             }
-            (date, earliest) = (date.tomorrow().ok()?, (0, 0));
+            let local = self.cron.find_next_occurrence(&start, true).ok()?;
+            let found = offset.to_timestamp(local).ok()?.max(from);
+            from = match zone.following(from).next().map(|change| change.timestamp()) {
+                Some(change) if change > found => return Some(found),
+                // Of several distant changes, only those near the match can affect it.
+                Some(change) if change.duration_since(from) > MAX_SHIFT => {
+                    change.max(found.checked_sub(MAX_SHIFT).ok()?)
+                }
+                Some(change) => change,
+                None => return Some(found),
+            };
         }
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter;
+
+    use super::*;
+
+    /// Returns the minutes at which Debian's cron runs a rule. It compares the local clock with the last minute that it
+    /// has dealt with.
+    fn debian(rule: &Crontab, zone: &TimeZone, minutes: impl Iterator<Item = i64>) -> Vec<i64> {
+        let time = |minute: i64| Timestamp::from_second(minute * 60).unwrap();
+        let matches = |local| {
+            rule.cron
+                .is_time_matching(&TimeZone::UTC.to_datetime(time(local)))
+                .unwrap()
+        };
+        let mut reached = None;
+        let runs = minutes.filter(|minute| {
+            let local = minute + i64::from(zone.to_offset(time(*minute)).seconds() / 60);
+            let last = reached
+                .filter(|last: &i64| (local - 1 - last).abs() < 180)
+                .unwrap_or(local - 1);
+            reached = Some(last.max(local));
+            if rule.is_fixed {
+                (last + 1..=local).any(matches)
+            } else {
+                matches(local)
+            }
+        });
+        runs.collect()
+    }
+
+    #[test]
+    fn runs_match_debians_cron_when_a_time_zone_changes_its_offset() {
+        let mut random = fastrand::Rng::with_seed(1);
+        // These shift by half an hour, at midnight, at 23:00, by two hours, by three hours and by a day.
+        for (name, year) in [
+            ("Europe/Berlin", 2026),
+            ("Australia/Lord_Howe", 2026),
+            ("America/Santiago", 2026),
+            ("America/Havana", 2026),
+            ("America/Nuuk", 2026),
+            ("Antarctica/Troll", 2026),
+            ("Antarctica/Casey", 2022),
+            ("Pacific/Apia", 2011),
+        ] {
+            let zone = TimeZone::get(name).unwrap();
+            for change in zone
+                .following(format!("{year}-01-01T00:00:00Z").parse().unwrap())
+                .take(3)
+            {
+                let (at, local) = (
+                    change.timestamp().as_second() / 60,
+                    zone.to_datetime(change.timestamp()),
+                );
+                for _ in 0..30 {
+                    let (minute, hour) = (random.u8(..4) * 15, (local.hour() + random.i8(21..27)) % 24);
+                    let minutes = [
+                        format!("{minute}"),
+                        format!("{minute},59"),
+                        "0-59/20".into(),
+                        "*/20".into(),
+                    ];
+                    let hours = [
+                        format!("{hour}"),
+                        format!("{hour},0,23"),
+                        "0-23".into(),
+                        "*".into(),
+                    ];
+                    let days = ["*".into(), local.day().to_string(), "*/2".into()];
+                    let [minute, hour, day] =
+                        [&minutes[..], &hours, &days].map(|all| all[random.usize(..all.len())].as_str());
+                    let rule = Crontab::parse([minute, hour, day, "*", "*"]).unwrap();
+                    let (start, end) = (at + random.i64(-300..120), at + 400);
+                    let mut expected = debian(&rule, &zone, at - 300..end);
+                    expected.retain(|minute| *minute > start);
+                    let after = Timestamp::from_second(start * 60 + random.i64(0..60)).ok();
+                    let runs = iter::successors(after, |time| rule.next_after(*time, &zone)).skip(1);
+                    let runs: Vec<_> = runs
+                        .map(|time| time.as_second() / 60)
+                        .take_while(|minute| *minute < end)
+                        .collect();
+                    assert_eq!(runs, expected, "{minute} {hour} {day} in {name} around {local}");
+                }
+            }
+        }
     }
 }

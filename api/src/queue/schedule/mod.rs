@@ -8,7 +8,10 @@ mod preview;
 
 use std::time::Duration;
 
-use jiff::{fmt::temporal::DateTimeParser, tz::TimeZone};
+use jiff::{
+    fmt::temporal::DateTimeParser,
+    tz::{Offset, TimeZone},
+};
 use text::duration;
 
 use crate::{Message, ToMessage, message, units::Timestamp};
@@ -26,6 +29,9 @@ pub const TOPIC: &str = "topic";
 
 /// The topic by which the cron connector finds functions with a schedule.
 pub const CRON: &str = "cron-function";
+
+/// The change of the local time from which schedules simply follow the new time, as in Debian's cron.
+pub const CORRECTION: Duration = Duration::from_hours(3);
 
 /// The maximum number of rules in a new schedule. The leader evaluates each of them every second.
 const MAX_RULES: usize = 100;
@@ -83,6 +89,19 @@ impl ToMessage for ScheduleError {
     }
 }
 
+/// The kinds of rules, which differ in what a change of the time does to them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// `@every`.
+    Interval,
+    /// A crontab line whose minute or hour starts with `*`.
+    Wildcard,
+    /// Any other crontab line in the bramble's time zone.
+    Fixed,
+    /// Any other crontab line with a time zone of its own.
+    FixedElsewhere,
+}
+
 /// A validated schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule(Vec<Rule>);
@@ -122,17 +141,18 @@ impl Schedule {
         Ok(())
     }
 
-    /// Returns the time of the next run. A crontab rule gives its first match later than `after`, and an `@every` rule
-    /// gives `last` plus its interval. If `after` is `None`, the time of day is unknown and only `@every` rules apply.
-    /// `zone`, such as `Europe/Berlin`, applies to rules without a time zone.
-    pub fn next_after(&self, last: Timestamp, after: Option<Timestamp>, zone: &str) -> Option<Timestamp> {
-        let times = self.0.iter().filter_map(|rule| match rule {
-            Rule::Every(every) => Some(last.after(*every)),
-            Rule::Crontab(crontab, own_zone) => {
-                let zone = own_zone.clone().or_else(|| time_zone(zone));
-                let after = jiff::Timestamp::from_millisecond(after?.millis().try_into().ok()?).ok()?;
-                let next = crontab.next_after(after, &zone.unwrap_or(TimeZone::UTC))?;
-                Some(Timestamp::from_millis(next.as_millisecond().try_into().ok()?))
+    /// Returns the time of the next run. `since` gives the time from which each kind of rule counts, or `None` to leave
+    /// that kind out. `zone`, such as `Europe/Berlin`, applies to rules without a time zone.
+    pub fn next_after(&self, since: impl Fn(Kind) -> Option<Timestamp>, zone: &str) -> Option<Timestamp> {
+        let times = self.0.iter().filter_map(|rule| {
+            let after = since(rule.kind())?;
+            match rule {
+                Rule::Every(every) => Some(after.after(*every)),
+                Rule::Crontab(crontab, own_zone) => {
+                    let zone = own_zone.clone().or_else(|| time_zone(zone));
+                    let next = crontab.next_after(instant(after), &zone.unwrap_or(TimeZone::UTC))?;
+                    Some(Timestamp::from_millis(next.as_millisecond().try_into().ok()?))
+                }
             }
         });
         times.min()
@@ -145,6 +165,15 @@ impl Schedule {
 }
 
 impl Rule {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Every(_) => Kind::Interval,
+            Self::Crontab(crontab, _) if !crontab.is_fixed => Kind::Wildcard,
+            Self::Crontab(_, None) => Kind::Fixed,
+            Self::Crontab(_, Some(_)) => Kind::FixedElsewhere,
+        }
+    }
+
     fn parse(text: &str) -> Result<Self, ScheduleError> {
         let invalid = || ScheduleError::Invalid(text.to_owned());
         let zoned = text.strip_prefix("CRON_TZ=").or_else(|| text.strip_prefix("TZ="));
@@ -179,12 +208,23 @@ fn time_zone(name: &str) -> Option<TimeZone> {
     PARSER.parse_time_zone(name).ok()
 }
 
+fn instant(time: Timestamp) -> jiff::Timestamp {
+    let millis = i64::try_from(time.millis()).unwrap_or(i64::MAX);
+    jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX)
+}
+
+fn offset(time: Timestamp, zone: &str) -> Offset {
+    time_zone(zone).unwrap_or(TimeZone::UTC).to_offset(instant(time))
+}
+
+/// Returns the milliseconds by which `zone` is ahead of UTC at `time`.
+pub fn offset_ms(time: Timestamp, zone: &str) -> i64 {
+    i64::from(offset(time, zone).seconds()) * 1000
+}
+
 /// Formats `time` as RFC 3339, with the offset that applies in `zone` at that time.
 pub fn local_time(time: Timestamp, zone: &str) -> String {
-    let millis = i64::try_from(time.millis()).unwrap_or(i64::MAX);
-    let time = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
-    let offset = time_zone(zone).unwrap_or(TimeZone::UTC).to_offset(time);
-    format!("{:.0}", time.display_with_offset(offset))
+    format!("{:.0}", instant(time).display_with_offset(offset(time, zone)))
 }
 
 #[cfg(test)]
@@ -195,7 +235,7 @@ mod tests {
         let after = Timestamp::from_rfc3339(after).unwrap();
         let next = Schedule::parse(schedule)
             .unwrap()
-            .next_after(after, Some(after), zone);
+            .next_after(|_| Some(after), zone);
         next.unwrap().to_rfc3339()
     }
 
@@ -253,6 +293,8 @@ mod tests {
             ("0 0 */2 * TUE", "2026-12-27"),
             ("0 0 1 * */3", "2026-12-27"),
             ("0 0 */1 * tue", "2026-12-29"),
+            ("0 0 29 * 1,*", "2026-12-29"),
+            ("0 0 * 3 0-SUN", "2027-03-07"),
             ("0 0 * * 1/2", "2026-12-28"),
             ("0 0 * * 5-7", "2026-12-27"),
             ("0 0 * * FRI#2", "2027-01-08"),
@@ -269,14 +311,22 @@ mod tests {
     }
 
     #[test]
-    fn daylight_saving_changes_skip_or_repeat_scheduled_runs() {
-        let next = |schedule, after| next(schedule, after, "Europe/Berlin");
-        assert_eq!(
-            next("30 2 28 3 *", "2026-12-26T12:00:00Z"),
-            "2028-03-28T00:30:00Z"
-        );
-        assert_eq!(next("30 2 * * *", "2026-10-24T12:00:00Z"), "2026-10-25T00:30:00Z");
-        assert_eq!(next("30 2 * * *", "2026-10-25T00:30:00Z"), "2026-10-25T01:30:00Z");
+    fn daylight_saving_neither_skips_nor_repeats_a_fixed_time() {
+        for (schedule, after, expected) in [
+            ("30 2 * * *", "2027-03-27T12:00:00Z", "2027-03-28T01:00:00Z"),
+            ("30 2 * * *", "2027-03-28T01:00:00Z", "2027-03-29T00:30:00Z"),
+            ("0 2 * * 0", "2027-03-22T12:00:00Z", "2027-03-28T01:00:00Z"),
+            ("30 * * * *", "2027-03-28T00:30:00Z", "2027-03-28T01:30:00Z"),
+            ("30 2 * * *", "2026-10-24T12:00:00Z", "2026-10-25T00:30:00Z"),
+            ("30 2 * * *", "2026-10-25T00:30:00Z", "2026-10-26T01:30:00Z"),
+            ("30 * * * *", "2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z"),
+        ] {
+            assert_eq!(
+                next(schedule, after, "Europe/Berlin"),
+                expected,
+                "{schedule} after {after}"
+            );
+        }
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(crate) enum SettingsCommand {
     Name(NameArgs),
     /// Show or set the bramble's name on the local network
     LocalName(LocalNameArgs),
-    /// Show or set the time zone for schedules and quiet hours
+    /// Show or set the time zone for schedules, source functions and quiet hours
     TimeZone(TimeZoneArgs),
     /// Show or change HTTPS settings and certificates
     Https(HttpsArgs),
@@ -134,7 +134,7 @@ async fn local_name(args: LocalNameArgs, out: &Out) -> Result<(), Failure> {
   bramble time-zone Europe/Berlin
   bramble time-zone --reset")]
 pub(crate) struct TimeZoneArgs {
-    /// Time zone for quiet hours and for schedules that do not specify one
+    /// Time zone for quiet hours, and for schedules and source functions that do not specify one
     zone: Option<String>,
 
     /// Revert to the time zone set on the cards

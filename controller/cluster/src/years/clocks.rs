@@ -29,7 +29,7 @@ fn a_daily_schedule_follows_local_time_for_five_years() {
         let runs = bramble.run(1, 11 * HOUR) + bramble.run(3, HOUR) + bramble.run(1, 10 * HOUR);
         days_by_runs[runs] += 1;
     }
-    assert_eq!(days_by_runs, [5, 1816, 5]);
+    assert_eq!(days_by_runs, [0, 1826, 0]);
 }
 
 #[test]

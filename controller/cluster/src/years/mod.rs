@@ -30,6 +30,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 struct Simulation {
     world: World,
     memory: LeaderMemory,
+    triggers: triggers::Memory,
     uptime: Moment,
     wall: Timestamp,
 }
@@ -40,6 +41,7 @@ impl Simulation {
         let world = bramble().pi(1).pi(2).user("admin", Role::Admin, None);
         Self {
             memory: LeaderMemory::new(&world.state, Moment::default()),
+            triggers: triggers::Memory::default(),
             world,
             uptime: Moment::default(),
             wall: Timestamp::from_rfc3339("2027-01-01T00:00:00Z").unwrap(),
@@ -70,6 +72,7 @@ impl Simulation {
         self.world.state = decode(&encode(self.state())).unwrap();
         self.uptime = Moment::default();
         self.memory = LeaderMemory::new(self.state(), self.uptime);
+        self.triggers = triggers::Memory::default();
         self.shift_clock(days);
     }
 
@@ -86,12 +89,10 @@ impl Simulation {
             {
                 self.apply(action);
             }
-            let due = triggers::due(
-                self.state(),
-                &triggers::Memory::default(),
-                self.wall,
-                "Europe/Berlin",
-            );
+            let zone = "Europe/Berlin";
+            self.triggers
+                .follow_time(&self.world.state, self.uptime, self.wall, zone);
+            let due = triggers::due(self.state(), &self.triggers, self.wall, zone);
             for (function, time) in due.runs {
                 let settled = Settled {
                     done: [self.state().queue.next].into(),

@@ -102,15 +102,16 @@ impl Runner {
                 pending.unsaved.iter_mut().for_each(|run| run.will_retry = false);
             }
             pending.catch_up(subject, turn, &mut pass);
-            if let Some(handled) = pending.handled.filter(|_| turn.is_leading) {
-                memory.note_handled(state, name, handled);
-            }
         }
         let mut starts = BTreeMap::new();
         if turn.is_leading {
+            self.note_handled(state, memory);
+            memory.follow_time(state, turn.now, turn.wall, turn.zone);
             let due = triggers::due(state, memory, turn.wall, turn.zone);
             pass.next = due.next;
             starts = self.start(state, due, turn);
+            // The state keeps a later time if the clock has gone back, so it may never show these.
+            self.note_handled(state, memory);
         }
         pass.proposal = if turn.can_record {
             self.record(state, starts, turn)
@@ -118,6 +119,15 @@ impl Runner {
             note_times(starts)
         };
         pass
+    }
+
+    /// Lets the schedules continue after the runs that were passed over.
+    fn note_handled(&self, state: &State, memory: &mut Memory) {
+        for (name, pending) in &self.functions {
+            if let Some(handled) = pending.handled {
+                memory.note_handled(state, name, handled);
+            }
+        }
     }
 
     /// Deals with the runs and retries that are due. Those that have waited longest get the free slots.

@@ -1,13 +1,16 @@
 //! Predicts a function's next scheduled runs, either with its own schedule or with one that has not been saved yet.
 
-use std::{iter, sync::Arc};
+use std::sync::Arc;
 
 use api::{
     FunctionName, Timestamp, ToMessage,
     queue::schedule::{self, TriggerPreview, local_time},
 };
 
-use super::{Clock, Memory, reference_times, status::clock_problem};
+use super::{
+    Clock, Memory,
+    status::{clock_problem, repetition},
+};
 use crate::{functions::Function, queue::topics, state::State};
 
 /// The number of runs in a preview.
@@ -35,14 +38,14 @@ pub fn preview(
     if let Err(error) = function.spec.check_schedule() {
         preview.error = Some(error.message());
     } else if let Some(schedule) = function.spec.schedule() {
-        let (last, after) = reference_times(state, memory, name, function, clock.now);
-        // An interval that is overdue runs immediately.
-        let first = schedule.next_after(last, after.map(|after| after.max(clock.now)), clock.zone);
-        let first = first.map(|first| first.max(clock.now));
-        let following = |time: &Timestamp| schedule.next_after(*time, after.map(|_| *time), clock.zone);
-        let runs = iter::successors(first, following).take(RUNS);
-        preview.runs = runs.map(|time| local_time(time, clock.zone)).collect();
-        preview.warning = clock_problem(&schedule, first, clock);
+        let cursor = memory.cursor(state, name, function, clock.now);
+        let runs = Vec::from_iter(cursor.upcoming(&schedule, clock.now, clock.zone).take(RUNS));
+        let problem = clock_problem(&schedule, runs.first().copied(), clock);
+        preview.warning = problem.or_else(|| repetition(&cursor, &schedule, clock));
+        preview.runs = runs
+            .into_iter()
+            .map(|time| local_time(time, clock.zone))
+            .collect();
     }
     Some(preview)
 }

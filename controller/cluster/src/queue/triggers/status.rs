@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use api::{
     FunctionName, FunctionSpec, Message, Timestamp, ToMessage, message,
-    queue::{schedule::Schedule, topic},
+    queue::{
+        schedule::{Schedule, local_time},
+        topic,
+    },
     v1::{DroppedRuns, Trigger},
 };
 
-use super::reference_times;
+use super::{cursor::Cursor, watch::Watch};
 use crate::{
     queue::topics::{self, Session},
     state::State,
@@ -25,6 +28,7 @@ pub struct Memory {
     /// Why the last connection to the broker failed or ended.
     pub connection_error: Option<Message>,
     pub(super) runs: BTreeMap<FunctionName, Runs>,
+    pub(super) watch: Watch,
 }
 
 /// Details of a function's runs that are not in the state.
@@ -32,8 +36,10 @@ pub struct Memory {
 pub(super) struct Runs {
     /// Distinguishes the function from an earlier one with the same name.
     created: Timestamp,
-    /// The last scheduled run that was skipped or missed.
-    pub(super) skipped: Option<Timestamp>,
+    /// The progress of the schedule.
+    pub(super) cursor: Option<Cursor>,
+    /// A run that has been dealt with since the cursor was stored.
+    pub(super) handled: Option<Timestamp>,
     /// When an MQTT message or an event last triggered the function.
     message: Option<Timestamp>,
     dropped: Option<DroppedRuns>,
@@ -70,7 +76,7 @@ impl Memory {
     /// Records that the run at `due` has been dealt with, although the state may not say so yet. The schedule continues
     /// with the next run.
     pub(crate) fn note_handled(&mut self, state: &State, name: &FunctionName, due: Timestamp) {
-        self.runs_mut(state, name).skipped = Some(due);
+        self.runs_mut(state, name).handled = Some(due);
     }
 
     pub(super) fn runs(&self, state: &State, name: &FunctionName) -> Option<&Runs> {
@@ -78,7 +84,7 @@ impl Memory {
         self.runs.get(name).filter(|runs| runs.created == created)
     }
 
-    fn runs_mut(&mut self, state: &State, name: &FunctionName) -> &mut Runs {
+    pub(super) fn runs_mut(&mut self, state: &State, name: &FunctionName) -> &mut Runs {
         let created = |name: &FunctionName| state.function(name).map(|function| function.created);
         if self.runs(state, name).is_none() {
             self.runs.retain(|name, runs| created(name) == Some(runs.created));
@@ -132,8 +138,9 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         found.problems.push(problem);
     }
     if let Some(schedule) = spec.schedule() {
-        let (last, after) = reference_times(state, memory, name, function, clock.now);
-        next = schedule.next_after(last, after.map(|after| after.max(clock.now)), clock.zone);
+        let cursor = memory.cursor(state, name, function, clock.now);
+        next = cursor.upcoming(&schedule, clock.now, clock.zone).next();
+        found.notices.extend(repetition(&cursor, &schedule, clock));
         if found.problems.is_empty() {
             found.problems.extend(clock_problem(&schedule, next, clock));
         }
@@ -199,6 +206,16 @@ pub(super) fn clock_problem(schedule: &Schedule, next: Option<Timestamp>, clock:
     } else {
         None
     }
+}
+
+/// Explains why a fixed time is about to pass without a run, if one is.
+pub(super) fn repetition(cursor: &Cursor, schedule: &Schedule, clock: Clock) -> Option<Message> {
+    let until = cursor.repeats_until(schedule, clock.now, clock.zone)?;
+    Some(message!(
+        "triggers.time-repeated",
+        "the local time has gone back, so runs at fixed times up to {time} are not repeated",
+        time = local_time(until, clock.zone)
+    ))
 }
 
 /// Joins `parts` into one message. Returns `None` if the result is empty.

@@ -1,3 +1,5 @@
+mod clocks;
+
 use std::sync::Arc;
 
 use api::v1::Trigger;
@@ -73,13 +75,18 @@ fn shown(state: &State, now: &str) -> Option<Trigger> {
 
 fn runs(state: &mut State, now: &str) -> bool {
     let due = due(state, &Memory::default(), at(now), "UTC").runs;
+    fire(state, &due, at(now))
+}
+
+/// Records the runs that are `due`, and returns whether there are any.
+fn fire(state: &mut State, due: &[(FunctionName, Timestamp)], now: Timestamp) -> bool {
     let action = QueueAction::QueueCalls {
         file: String::new(),
         bytes: 0,
         calls: Vec::new(),
         fired: due.iter().cloned().collect(),
     };
-    state.apply(Command::by_bramble(at(now), action));
+    state.apply(Command::by_bramble(now, action));
     !due.is_empty()
 }
 
@@ -115,33 +122,6 @@ fn a_new_schedule_has_no_missed_runs() {
     deploy(&mut state, "2026-12-18T18:00:00Z", changed);
     assert!(!runs(&mut state, "2026-12-18T18:00:01Z"));
     assert!(runs(&mut state, "2026-12-19T14:30:00Z"));
-}
-
-#[test]
-fn only_interval_schedules_run_while_the_clock_is_not_set() {
-    assert!(!runs(
-        &mut with_bell(r#""schedule":"* * * * *""#),
-        "1970-01-01T00:07:00Z"
-    ));
-    let mut every = with_bell(r#""schedule":"@every 10s""#);
-    assert!(runs(&mut every, "1970-01-01T00:07:00Z"), "the clock was set back");
-    assert!(!runs(&mut every, "1970-01-01T00:07:09Z"));
-    assert!(runs(&mut every, "1970-01-01T00:07:10Z"));
-
-    let mut both = with_bell(r#""schedule":"0 8 * * *; @every 10s""#);
-    assert!(runs(&mut both, "1970-01-01T00:07:00Z"));
-    let shown = shown(&both, "1970-01-01T00:07:00Z").unwrap();
-    assert_eq!(shown.next.as_deref(), Some("1970-01-01T00:07:10Z"));
-    assert!(shown.problem.unwrap().contains("clock is not set"));
-}
-
-#[test]
-fn a_schedule_resumes_after_a_clock_that_was_years_ahead_is_corrected() {
-    let mut state = with_bell(r#""schedule":"0 * * * *""#);
-    assert!(runs(&mut state, "2035-01-01T00:00:00Z"));
-    assert!(!runs(&mut state, "2026-12-18T15:20:00Z"));
-    assert!(runs(&mut state, "2026-12-18T16:00:00Z"));
-    assert!(!runs(&mut state, "2026-12-18T16:00:01Z"));
 }
 
 #[test]
@@ -218,7 +198,7 @@ fn a_stored_trigger_that_can_never_fire_is_reported() {
         (r#""topic":"cron-function","schedule":"0 0 31 2 *""#, "never runs"),
         (r#""schedule":"at noon""#, "is not a valid schedule"),
         (
-            r#""topic":"cron-function","schedule":"30 2 * 3 0L Europe/Berlin""#,
+            r#""topic":"cron-function","schedule":"*/30 2 * 3 0L Europe/Berlin""#,
             "daylight saving",
         ),
         (r#""topic":"a\tb""#, "contains a character"),
