@@ -442,6 +442,7 @@ impl Agent {
             client: client.clone(),
             bulk: self.bulk.clone(),
             keeper: RunFileSaver::new(self.bulk.clone(), gateway.clone(), stop.clone()),
+            source_code: source_code.clone(),
             replicas: self.replicas.clone(),
             set_priority: Box::new(move |run, is_low| scheduler.set_low_priority(run, is_low)),
             stop: stop.clone(),

@@ -129,6 +129,12 @@ impl<K: Kind> FunctionFiles<K> {
         }
     }
 
+    /// Whether the latest orders have a replica of `owner`.
+    pub(crate) fn is_wanted(&self, owner: &FunctionVersion) -> bool {
+        let wanted = self.wanted.borrow();
+        wanted.as_ref().is_some_and(|wanted| wanted.contains_key(owner))
+    }
+
     /// Returns the latest orders, and stops the workers of all earlier ones.
     fn take_orders(&mut self, workers: &mut BTreeMap<FunctionVersion, Worker<K>>) -> Option<Needed<K>> {
         // The borrow holds back new orders, whose replicas could otherwise rely on files that are about to go.

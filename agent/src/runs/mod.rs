@@ -5,8 +5,10 @@
 //! | `lifecycle` | takes a run from its start to its result |
 //! | `run`, `backlog` | serve its client |
 //! | `session`, `check_files` | talk to its replica's watchdog |
+//! | `call_files` | keeps the files of an ordinary call in the same way |
 
 mod backlog;
+mod call_files;
 mod check_files;
 mod lifecycle;
 mod run;
@@ -36,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 use transport::{Client, frames, read_body};
 
 use crate::{
-    files::RunFileSaver,
+    files::{RunFileSaver, sources::SourceCode},
     replicas::{handles::SharedReplicas, runs::SetPriority},
 };
 use lifecycle::Lifecycle;
@@ -57,6 +59,7 @@ pub(crate) struct Host {
     pub(crate) client: Client,
     pub(crate) bulk: Client,
     pub(crate) keeper: RunFileSaver,
+    pub(crate) source_code: SourceCode,
     pub(crate) replicas: SharedReplicas,
     pub(crate) set_priority: SetPriority,
     pub(crate) stop: CancellationToken,

@@ -11,6 +11,7 @@
 //! | Watchdog | `full` | Files have used up the memory. |
 //! | Watchdog | `exit CODE` | All processes have exited. The changed files follow. |
 //! | Watchdog | `file NAME`, `data BYTES`, `deleted NAME`, `skipped NAME` | |
+//! | Watchdog | `original SHA-256 NAME` | What a changed file contained before a call, whose files use the same frames |
 //! | Watchdog | `done VERSION`, `failed REASON` | The last frame |
 
 use std::{borrow::Cow, collections::BTreeMap, io, mem, ops::Range, time::Duration};
@@ -43,6 +44,9 @@ const MAX_WRITTEN: usize = 2 * MAX_DATA_FILES;
 const SIGNALLED: Range<u16> = 129..160;
 pub(super) const INTERRUPTED: u16 = 130;
 
+/// The size up to which changes count as small.
+pub(super) const SMALL_BYTES: usize = 256 << 10;
+
 /// Limits how many runs hold their files in memory at once.
 static COLLECTING: Semaphore = Semaphore::const_new(3);
 
@@ -59,6 +63,8 @@ pub(super) struct Ending {
 pub(super) struct Collected {
     base: u64,
     changes: BTreeMap<String, Option<Vec<u8>>>,
+    /// The hashes that the files had before a call.
+    pub(super) originals: BTreeMap<String, String>,
     pub(super) skipped: Option<Message>,
     /// Why some or all files are missing.
     pub(super) lost: Option<Message>,
@@ -230,14 +236,18 @@ impl Collected {
                 }
                 (b"data", chunk) if let Some(Some(content)) = self.changes.get_mut(current.as_str()) => {
                     size += chunk.len();
-                    // Only changes above 256 KiB need a permit, so that saving a small file, such as a high score,
+                    // Only large changes need a permit, so that saving a small file, such as a high score,
                     // never waits for other runs.
-                    if size > 256 << 10 && self.permit.is_none() {
+                    if size > SMALL_BYTES && self.permit.is_none() {
                         self.permit = COLLECTING.acquire().await.ok();
                     }
                     content.extend_from_slice(chunk);
                 }
                 (b"deleted", name) => _ = self.changes.insert(text(name), None),
+                (b"original", rest) if self.originals.len() < MAX_CHANGES => {
+                    let (hash, name) = split(rest);
+                    self.originals.insert(text(name), text(hash));
+                }
                 (b"skipped", name) => {
                     self.skipped = Some(message!(
                         "runs.file-skipped",

@@ -14,7 +14,7 @@
 //! [`state`] holds the data and dispatches to the features. Apart from that, a module imports only those listed before
 //! it:
 //!
-//! - [`time`], [`sealed`], `roles`: basics that several features share
+//! - [`time`], [`sealed`], `debts`, `roles`: basics that several features share
 //! - [`nodes`]: founding, membership, choice of controllers, liveness and power
 //! - [`lessons`]: classes and their pupils, with their drafts and results
 //! - [`access`]: users, sessions, tokens, namespaces, permissions, quotas and shares
@@ -45,6 +45,7 @@
 pub mod access;
 pub mod apps;
 pub mod backup;
+mod debts;
 pub mod functions;
 pub mod helpers;
 pub mod jobs;

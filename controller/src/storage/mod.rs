@@ -9,7 +9,7 @@ mod store;
 use std::{path::Path, sync::Arc};
 
 use api::{
-    functions::source::{DATA_PREFIX, RUN_FILES_PATH},
+    functions::source::{CALL_FILES_PATH, DATA_PREFIX, RUN_FILES_PATH},
     packages::WHEELS_PREFIX,
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -81,6 +81,7 @@ impl Storage {
             NodeRoute::prefix(WHEELS_PREFIX, self, copies::serve),
             NodeRoute::prefix(DATA_PREFIX, self, data::node::serve),
             NodeRoute::exact(RUN_FILES_PATH, self, data::node::save_run_files),
+            NodeRoute::exact(CALL_FILES_PATH, self, data::calls::save),
         ]
     }
 

@@ -1,4 +1,5 @@
-//! Serves `bramble.call` at `/system/call?name=…` and `bramble.publish` at `/system/publish?topic=…`.
+//! Serves `bramble.call` at `/system/call?name=…` and `bramble.publish` at `/system/publish?topic=…`. A watchdog sends
+//! the files that a call has written to `/system/files`.
 //!
 //! The calling function is identified in the same way as for the key-value store. `bramble.call` becomes a normal
 //! invocation on this node, and needs the leader only to look up a name that is not in the routing table.
@@ -20,6 +21,12 @@ pub(crate) const CALL: &str = "/system/call";
 
 /// The path for publishing a message.
 pub(crate) const PUBLISH: &str = "/system/publish";
+
+/// The path for keeping the files of a call.
+pub(crate) const FILES: &str = "/system/files";
+
+/// The response header with the version that has those files. It is 0 if nothing had to change.
+const FILES_VERSION: &str = "x-bramble-files-version";
 
 pub(super) type Refusal = Box<Response<Body>>;
 
@@ -124,6 +131,25 @@ pub(crate) async fn publish(
         .send_to_leader(&parts, &path, &body)
         .await
         .map_err(leader_error_response)
+}
+
+/// Handles a request for [`FILES`]. Its query is `failed` if the call has failed.
+pub(crate) async fn keep_files(
+    store: &KeyValueRequests,
+    request: Request<DrainedBody>,
+    client: IpAddr,
+) -> Result<Response<Body>, Refusal> {
+    let (parts, body) = request.into_parts();
+    let caller = caller(store, &parts, FILES, client).await?;
+    let _permit = store.acquire_permit(&caller).await;
+    let has_failed = parts.uri.query() == Some("failed");
+    let saved = store.runs.save_call_files(&caller, has_failed, body).await;
+    let version = saved.map_err(|reason| refusal(StatusCode::CONFLICT, &reason))?;
+    let mut response = Response::new(Body::empty());
+    response
+        .headers_mut()
+        .insert(FILES_VERSION, version.unwrap_or_default().into());
+    Ok(response)
 }
 
 /// Identifies the function that has sent a request for the path `base`.

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
-use agent::{Callers, Members, engine::CallerIdentity};
+use agent::{Callers, Members, engine::CallerIdentity, runs::Runs};
 use api::{FunctionName, message};
 use bytes::Bytes;
 use cluster::{helpers::DEPTH, kv::MAX_VALUE};
@@ -50,6 +50,7 @@ pub(crate) struct KeyValueRequests {
     callers: Callers,
     permits: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
     pub(super) deadlines: Deadlines,
+    pub(super) runs: Runs,
 }
 
 /// Returns whether `path` belongs to the store.
@@ -69,6 +70,7 @@ impl KeyValueRequests {
         members: Members,
         local_controller: LocalController,
         callers: Callers,
+        runs: Runs,
     ) -> Self {
         Self {
             client,
@@ -77,6 +79,7 @@ impl KeyValueRequests {
             callers,
             permits: Arc::default(),
             deadlines: Deadlines::default(),
+            runs,
         }
     }
 

@@ -14,7 +14,7 @@ use api::{
     encoding::versioned::encode,
     functions::{
         logs::{LOGS_PATH, LogsRequest},
-        source::CACHED_DATA_PREFIX,
+        source::{CACHED_DATA_PREFIX, CODE_ARRIVAL_PREFIX},
     },
     jobs::protocol::{REPORT_PATH, START_PATH},
     leader::sync::{HTTP_PORT_HEADER, KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
@@ -138,6 +138,10 @@ impl NodePort {
                 return Ok(empty(StatusCode::FORBIDDEN));
             }
             return Ok(Box::pin(self.runs.respond(request)).await);
+        }
+        if let Some(rest) = path.strip_prefix(CODE_ARRIVAL_PREFIX).map(str::to_owned) {
+            Box::pin(self.runs.wait_for_code(&rest)).await;
+            return Ok(empty(StatusCode::OK));
         }
         if path == METRICS_PATH {
             return Ok(if self.gateway.routes().controllers.contains(&peer) {

@@ -284,6 +284,10 @@ impl RequestRouter {
             }
             return response;
         }
+        if below(request.uri().path(), helpers::FILES).is_some() {
+            let response = helpers::keep_files(&self.kv, request, client.ip()).await;
+            return response.unwrap_or_else(|refusal| *refusal);
+        }
         let (proxy_context, visitor) = ProxyContext::from_request(&mut request, client.ip(), &routes.gateway);
         drop(routes);
         if below(request.uri().path(), map::PATH).is_some() {

@@ -1,4 +1,4 @@
-//! A function's data files, such as pictures and databases, and the files that a console run leaves behind.
+//! A function's data files, such as pictures and databases, and the files that a console run or a call leaves behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +26,13 @@ pub const CACHED_DATA_PREFIX: &str = "/v1/cached-data/";
 
 /// The path on the leader's node-to-node port that accepts [`RunFiles`]. Status 503 means that a retry may succeed.
 pub const RUN_FILES_PATH: &str = "/v1/run-files";
+
+/// The path on the leader's node-to-node port that accepts [`CallFiles`]. Status 503 without a body means that nothing has
+/// happened yet.
+pub const CALL_FILES_PATH: &str = "/v1/call-files";
+
+/// The path prefix under which a node responds once its replicas have a version of the code. Append `FUNCTION/VERSION`.
+pub const CODE_ARRIVAL_PREFIX: &str = "/v1/code-arrival/";
 
 /// Identifies the contents of a data file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -94,12 +101,12 @@ pub fn too_much_data() -> Message {
 
 type Changes = BTreeMap<String, Option<Vec<u8>>>;
 
-/// The changes that a program made to its working folder while running in the console.
+/// The changes that a program made to its working folder while it ran.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunFiles {
     /// The function.
     pub function: FunctionName,
-    /// The user who started the run.
+    /// The user who started the run. It is empty for a call.
     pub user: String,
     /// The function's source code version when the run started.
     pub base: u64,
@@ -145,7 +152,22 @@ impl Versioned for RunFiles {
     const EXACT: bool = true;
 }
 
-/// The response to [`RunFiles`].
+/// The changes that a call of a script made to its working folder. They are either stored at once or refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallFiles {
+    /// The changes.
+    pub run: RunFiles,
+    /// The SHA-256 that each changed file had when the call started, unless the file is new.
+    pub originals: BTreeMap<String, String>,
+}
+
+impl Versioned for CallFiles {
+    const NAME: &'static str = "call files";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// The response to [`RunFiles`] and [`CallFiles`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KeptFiles {

@@ -12,8 +12,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use data::{
-    CACHED_DATA_PREFIX, DATA_PREFIX, DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES,
-    RUN_FILES_PATH, RunFiles, check_data_name, check_data_size, too_much_data,
+    CACHED_DATA_PREFIX, CALL_FILES_PATH, CODE_ARRIVAL_PREFIX, CallFiles, DATA_PREFIX, DataFile, DataFiles,
+    KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RUN_FILES_PATH, RunFiles, check_data_name, check_data_size,
+    too_much_data,
 };
 pub use journals::{database_files, database_of};
 

@@ -95,6 +95,11 @@ fn messages_about_functions_match_their_golden_files() {
         lost: false,
     };
     matches_golden("run-files", &run);
+    let call = api::functions::source::CallFiles {
+        run: run.clone(),
+        originals: [("old.db".to_owned(), "ab".repeat(32))].into(),
+    };
+    matches_golden("call-files", &call);
     let killed = api::functions::source::RunFiles {
         killed: true,
         emptied: ["log.txt".to_owned()].into(),

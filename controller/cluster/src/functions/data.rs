@@ -3,6 +3,7 @@
 //! The state lists the files by hash, and the controller stores their contents. As with other
 //! [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a second one.
 
+pub mod calls;
 pub mod earlier;
 pub mod folder;
 pub mod origins;
@@ -53,7 +54,7 @@ pub struct StoredFile {
     pub file: DataFile,
     /// The first version that had these contents.
     pub version: u64,
-    /// The user who uploaded the file, or whose console run wrote it.
+    /// The user who uploaded the file, or whose program wrote it.
     pub by: Actor,
 }
 
@@ -66,7 +67,7 @@ pub struct FileChanges {
     /// The new source code, if text files change too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<Source>>,
-    /// Whether a console run made the changes.
+    /// Whether a console run or a call made the changes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_run: bool,
     /// Whether a task starts again. The new data files are then not the user's own work, and the replaced code is the
@@ -207,6 +208,17 @@ pub fn admit(
     current: &SourceVersion,
     changes: &FileChanges,
 ) -> Result<(), Message> {
+    admit_within(state, name, current, changes, 100)
+}
+
+/// Like [`admit`], but allows only this `percent` of the share and of the pool to be used.
+fn admit_within(
+    state: &State,
+    name: &FunctionName,
+    current: &SourceVersion,
+    changes: &FileChanges,
+    percent: u64,
+) -> Result<(), Message> {
     let (before, mut after) = (current.data_files(), current.data_files());
     for (path, file) in &changes.data {
         after.remove(path);
@@ -241,7 +253,7 @@ pub fn admit(
             (all - files.len()) as u64 * PROVIDED_BYTES + storage(files.iter().map(|(.., file)| *file))
         };
         let needed = charge(&after);
-        needed > limit && needed > charge(&before)
+        needed > limit * percent / 100 && needed > charge(&before)
     };
     let namespace = name.namespace();
     let share = match Tier::of(state, namespace) {

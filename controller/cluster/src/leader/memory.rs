@@ -184,6 +184,13 @@ impl LeaderMemory {
         self.totals.merge(state, &totals);
     }
 
+    /// Records that a call of the function `name` has written files, which stops it from autoscaling.
+    pub fn note_writer(&mut self, state: &State, name: &FunctionName, now: Moment) {
+        if let Some(function) = state.function(name) {
+            self.autoscaler.note_writer(function, now);
+        }
+    }
+
     /// Records whether quorum is lost at `now`.
     pub fn set_standstill(&mut self, is_on: bool, now: Moment) {
         self.standstill = is_on;

@@ -35,6 +35,9 @@ use crate::{
 /// The time between two load samples. Nodes report their load once a second.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(900);
 
+/// How long a function stays on its fewest replicas after a call has written files.
+const WRITER_MEMORY: Duration = Duration::from_secs(3600);
+
 /// The total load of one function across all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Load {
@@ -67,6 +70,8 @@ pub struct Autoscaler {
     /// The newest version of any function at the last sample.
     newest_version: u64,
     histories: BTreeMap<FunctionName, History>,
+    /// The functions whose calls write files, with the version that last did so, and when.
+    writers: BTreeMap<FunctionName, (u64, Moment)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -98,6 +103,15 @@ impl Autoscaler {
                 .any(|(name, function)| function.version > self.newest_version && is_short(name, function))
     }
 
+    /// Records that a call of `function` has written files. Calls take turns only within a replica, so more replicas would
+    /// make them conflict. The function therefore scales only if it has an explicit maximum.
+    pub fn note_writer(&mut self, function: &Function, now: Moment) {
+        if function.spec.scale_max().is_none() {
+            self.writers
+                .insert(function.spec.name.clone(), (function.number(), now));
+        }
+    }
+
     /// Returns the actions for the current load. `draft` determines how many replicas fit.
     pub fn decide(
         &mut self,
@@ -108,6 +122,9 @@ impl Autoscaler {
         let state = draft.state;
         (self.last_sample, self.newest_version) = (Some(now), newest_version(state));
         self.histories.retain(|name, _| state.function(name).is_some());
+        self.writers.retain(|name, (number, at)| {
+            state.function(name).map(Function::number) == Some(*number) && now.since(*at) < WRITER_MEMORY
+        });
         let functions = state.functions().iter();
         functions
             .filter_map(|(name, function)| {
@@ -116,9 +133,20 @@ impl Autoscaler {
                     self.histories.remove(name);
                     return None;
                 };
-                let load = loads.get(name).copied().unwrap_or_default();
-                let history = self.histories.entry(name.clone()).or_default();
-                let (replicas, reason) = history.evaluate(&mut draft, function, &policy, load, now)?;
+                let (replicas, reason) = if self.writers.contains_key(name) {
+                    self.histories.remove(name);
+                    (function.scaled_by_load && function.wanted > policy.min).then(|| {
+                        let reason = message!(
+                            "scaling.writes-files",
+                            "its calls write files, which would conflict on several replicas"
+                        );
+                        (policy.min, reason)
+                    })?
+                } else {
+                    let load = loads.get(name).copied().unwrap_or_default();
+                    let history = self.histories.entry(name.clone()).or_default();
+                    history.evaluate(&mut draft, function, &policy, load, now)?
+                };
                 Some(Action::Placement(PlacementAction::scale(
                     name.clone(),
                     replicas,

@@ -1,8 +1,9 @@
 //! Stores functions' data files (docs/internals/architecture.md#runtimes).
 //!
 //! A change is first checked, then the files are written to two controllers' cards, and only then is the change added
-//! to the Raft log. [`http`] serves users, and [`node`] serves the nodes that run the function.
+//! to the Raft log. [`http`] serves users, and [`node`] and [`calls`] serve the nodes that run the function.
 
+pub(super) mod calls;
 pub(super) mod earlier;
 pub(super) mod http;
 pub(super) mod node;
@@ -16,6 +17,7 @@ use cluster::{
     access::permissions::{self, Denied},
     functions::data::{
         ENTRY_BYTES, FileChanges,
+        calls::CallAllowances,
         plan::{FilePlan, Planner},
     },
 };
@@ -45,6 +47,9 @@ pub(super) struct Limits {
     uploads: Permits,
     /// Limits how many console runs can have their output files in memory at once.
     runs: Semaphore,
+    /// Does the same for calls, with one permit for each byte of their requests.
+    calls: Semaphore,
+    call_allowances: Mutex<CallAllowances>,
     writes: Permits,
     recent_writes: Mutex<Vec<(Instant, Permit)>>,
 }
@@ -54,6 +59,8 @@ impl Default for Limits {
         Self {
             uploads: Permits::new(64),
             runs: Semaphore::new(2),
+            calls: Semaphore::new(calls::MAX_HELD_BYTES),
+            call_allowances: Mutex::default(),
             writes: Permits::new(8 * WRITE_SHARE),
             recent_writes: Mutex::default(),
         }

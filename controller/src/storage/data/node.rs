@@ -1,7 +1,7 @@
 //! Sends data files to the nodes that run their function, and stores the files that console runs write.
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, Message, NodeId,
     encoding::versioned::{decode, encode},
     functions::source::{
         DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RunFiles, too_much_data,
@@ -21,6 +21,9 @@ use crate::{
     http::{ApiError, NodeRequest},
     storage::{Storage, copies::streamed, store::IDLE_TIMEOUT},
 };
+
+/// The size limit for a request with written files, which are in Base64.
+pub(super) const MAX_REQUEST_BYTES: usize = MAX_DATA_BYTES / 2 * 3;
 
 /// Sends a data file, if it belongs to a function that the calling node has to run, or to that function's checks.
 pub(in crate::storage) async fn serve(storage: Storage, request: NodeRequest) -> Result<Body, StatusCode> {
@@ -57,7 +60,7 @@ pub(in crate::storage) async fn save_run_files(
         return Err(RETRY);
     }
     let from = request.from;
-    let body = timeout(IDLE_TIMEOUT, request.bytes(MAX_DATA_BYTES / 2 * 3))
+    let body = timeout(IDLE_TIMEOUT, request.bytes(MAX_REQUEST_BYTES))
         .await
         .map_err(|_| RETRY)??;
     let run = spawn_blocking(move || decode::<RunFiles>(&body).ok()).await;
@@ -90,6 +93,11 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<bool, ApiErr
         Ok(()) | Err(Denied::Paused { .. }) => {}
         Err(denied) => return Err(denied.into()),
     }
+    runs_function(state, from, run)
+}
+
+/// Returns whether the node `from` runs the function that has written these files.
+pub(super) fn runs_function(state: &State, from: NodeId, run: &RunFiles) -> Result<bool, ApiError> {
     // A node may have held the files for so long that their pupil was deleted, and another has taken the name.
     // An incomplete run may have no base.
     let function = state
@@ -98,6 +106,13 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<bool, ApiErr
     let function = function.ok_or_else(|| Refusal::NoSuchFunction(run.function.clone()))?;
     let mut replicas = state.replicas_of(&run.function);
     Ok(state.wanted(function) == 0 || replicas.any(|(_, replica)| replica.node == from))
+}
+
+pub(super) fn function_moved() -> Message {
+    message!(
+        "files.function-moved",
+        "the function has moved to another Pi; run it again"
+    )
 }
 
 async fn store(storage: &Storage, run: &RunFiles, is_host: bool) -> Result<KeptFiles, ApiError> {
@@ -127,11 +142,7 @@ async fn store(storage: &Storage, run: &RunFiles, is_host: bool) -> Result<KeptF
         if is_host {
             return Ok(planner.run(run, &written));
         }
-        let reason = message!(
-            "files.function-moved",
-            "the function has moved to another Pi; run it again"
-        );
-        Ok(planner.refuse_run(run, &written, reason))
+        Ok(planner.refuse_run(run, &written, function_moved()))
     });
     let saved = saved.await?;
     Ok(KeptFiles {

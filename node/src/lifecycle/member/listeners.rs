@@ -129,6 +129,7 @@ impl Member<'_> {
             members.clone(),
             controller.clone(),
             agent.callers(),
+            agent.runs(),
         );
         RequestRouter::new(
             self.gateway.clone(),

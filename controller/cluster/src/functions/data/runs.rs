@@ -1,6 +1,8 @@
 //! Decides whether the files of a console run are kept or set aside. It is always all of them, because a program may
 //! have moved data from one file to another.
 
+use std::collections::BTreeMap;
+
 use api::{
     Message, ToMessage as _,
     functions::source::{DataFile, DataFiles, RunFiles, check_data_name, database_files, database_of},
@@ -18,16 +20,41 @@ use crate::{
     functions::source::SourceVersion,
 };
 
+/// Returns the changes of `run` that matter. `written` describes each file that the run wrote or emptied.
+pub(super) fn changed_files(run: &RunFiles, written: &DataFiles) -> Contents {
+    let paths = run.changes.keys().chain(&run.emptied);
+    let mut files: Contents = paths
+        .map(|path| (path.clone(), written.get(path).cloned()))
+        .collect();
+    // Neither Python's cache nor an empty `.lock` is a reason to refuse the run.
+    files.retain(|path, file| {
+        !path.split('/').any(|part| part == "__pycache__")
+            && (check_data_name(path).is_ok() || file.as_ref().is_some_and(|file| file.bytes > 0))
+    });
+    files
+}
+
+pub(super) fn changed_meanwhile(name: &str) -> Message {
+    message!(
+        "files.changed-meanwhile",
+        "{name} was changed while the program was running, so the newer file remains",
+        name
+    )
+}
+
 impl Planner<'_> {
     /// Saves the files of `run`, or sets them aside. `written` describes each file that the run wrote or emptied.
     pub fn run(&self, run: &RunFiles, written: &DataFiles) -> FilePlan {
-        let refusal = self.state.task(self.name()).map(|_| {
+        self.plan_run(run, written, self.refusal_of_task())
+    }
+
+    pub(super) fn refusal_of_task(&self) -> Option<Message> {
+        self.state.task(self.name()).map(|_| {
             message!(
                 "files.run-of-task",
                 "a run does not change a task's files, because every pupil and every check starts with them"
             )
-        });
-        self.plan_run(run, written, refusal)
+        })
     }
 
     /// Sets the files of `run` aside for `reason`, without any change to the function's current files.
@@ -36,15 +63,7 @@ impl Planner<'_> {
     }
 
     fn plan_run(&self, run: &RunFiles, written: &DataFiles, refusal: Option<Message>) -> FilePlan {
-        let paths = run.changes.keys().chain(&run.emptied);
-        let mut files: Contents = paths
-            .map(|path| (path.clone(), written.get(path).cloned()))
-            .collect();
-        // Neither Python's cache nor an empty `.lock` is a reason to refuse the run.
-        files.retain(|path, file| {
-            !path.split('/').any(|part| part == "__pycache__")
-                && (check_data_name(path).is_ok() || file.as_ref().is_some_and(|file| file.bytes > 0))
-        });
+        let files = changed_files(run, written);
         if files.is_empty() {
             return FilePlan::default();
         }
@@ -59,7 +78,7 @@ impl Planner<'_> {
         };
         let kept = match refusal {
             Some(reason) => Err((Cause::Refused, reason)),
-            None => self.keep(run, &files, is_edited),
+            None => self.keep(run, &files, &run.changes, is_edited),
         };
         kept.unwrap_or_else(|(cause, reason)| {
             let files = self.with_valid_names(files);
@@ -67,10 +86,12 @@ impl Planner<'_> {
         })
     }
 
-    fn keep(
+    /// Plans to store `files`. A text file stays source code only if `texts` has its new contents.
+    pub(super) fn keep(
         &self,
         run: &RunFiles,
         files: &Contents,
+        texts: &BTreeMap<String, Option<Vec<u8>>>,
         is_edited: impl Fn(&SourceVersion, &str) -> bool,
     ) -> Result<FilePlan, (Cause, Message)> {
         let refused = |reason: Message| (Cause::Refused, reason);
@@ -92,12 +113,7 @@ impl Planner<'_> {
                 .into_iter()
                 .find(|member| is_edited(current, member))
             {
-                let reason = message!(
-                    "files.changed-meanwhile",
-                    "{name} was changed while the program was running, so the newer file remains",
-                    name
-                );
-                return Err((Cause::Conflict, reason));
+                return Err((Cause::Conflict, changed_meanwhile(&name)));
             }
             // SQLite empties its journals on purpose.
             if run.emptied.contains(path) && current.file(path).is_some() && database_of(path) == path {
@@ -112,7 +128,7 @@ impl Planner<'_> {
                 current,
                 path,
                 file.clone(),
-                run.changes.get(path).and_then(Option::as_deref),
+                texts.get(path).and_then(Option::as_deref),
             );
         }
         if let Some(source) = &changes.source {

@@ -98,6 +98,19 @@ fn scaling_is_classified_as_up_down_sleep_or_wake() {
 }
 
 #[test]
+fn function_whose_calls_write_files_scales_only_with_a_maximum() {
+    for (function, expected) in [("env", 1), (r#"env,"labels":{"com.openfaas.scale.max":"9"}"#, 4)] {
+        let mut env = Fixture::deployed(function);
+        assert_eq!(env.apply_load(10, 2.0, 2).replicas(), 4);
+        let writer = env.world.state.function(&name("env")).unwrap();
+        env.autoscaler.note_writer(writer, moment(2000));
+        assert_eq!(env.apply_load(10, 2.0, 5).replicas(), expected);
+        env.seconds += WRITER_MEMORY.as_secs();
+        assert_eq!(env.apply_load(10, 2.0, 2).replicas(), 4);
+    }
+}
+
+#[test]
 fn replicas_scale_up_immediately_and_down_after_a_quiet_period() {
     let mut env = Fixture::deployed("env");
     assert_eq!(env.apply_load(1, 2.0, 60).replicas(), 1);
