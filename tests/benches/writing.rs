@@ -59,6 +59,19 @@ fn save(client: &Client, word: &str) -> Duration {
     started.elapsed()
 }
 
+/// Saves new code, and returns the time until a call that asks for no version sees it.
+fn save_for_everyone(client: &Client, word: &str) -> Duration {
+    let started = Instant::now();
+    let path = "/api/v1/functions/openfaas-fn/hello/source";
+    let saved = client.send("PUT", path, json!({"files": files(word)}).to_string());
+    assert_eq!(saved.status, 200, "{}", saved.text());
+    // A pause between the calls would be part of the result.
+    while client.get("/function/hello").text() != word {
+        assert!(started.elapsed() < wait::LIMIT, "the new code never responded");
+    }
+    started.elapsed()
+}
+
 fn call(client: &Client, function: &str) -> Duration {
     let started = Instant::now();
     let response = client.get(&format!("/function/{function}"));
@@ -84,11 +97,14 @@ fn python() {
         "a replica at rest                     {:>6.1} MiB",
         memory / 1_048_576.0
     );
+    let ordinary = (0..SAVES).map(|round| save_for_everyone(&client, &format!("everyone-{round}")));
+    let ordinary = median(ordinary.collect());
     let mut saves: Vec<Duration> = (0..SAVES)
         .map(|round| save(&client, &round.to_string()))
         .collect();
     saves.push(save(&client, "hello"));
     println!("saved until it answers, median        {:>6.1} ms", median(saves));
+    println!("saved until any call sees it, median  {ordinary:>6.1} ms");
     let [reused, per_call] =
         ["hello", "each"].map(|name| median((0..CALLS).map(|_| call(&client, name)).collect()));
     println!("a call, median                        {reused:>6.1} ms");
