@@ -8,6 +8,7 @@ mod apps;
 mod features;
 mod names;
 mod protection;
+mod source;
 mod too_old;
 
 use std::{collections::BTreeSet, fs, path::PathBuf};

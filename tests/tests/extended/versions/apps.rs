@@ -170,7 +170,7 @@ networks:
 }
 
 /// Starts a bramble with one Pi for each of `programs`.
-fn start(programs: &[PathBuf]) -> Option<Bramble> {
+pub(super) fn start(programs: &[PathBuf]) -> Option<Bramble> {
     let mut lan = Lan::create()?;
     lan.add(programs.len(), "");
     for (host, program) in lan.hosts.iter_mut().zip(programs) {
