@@ -17,5 +17,6 @@ mod protection;
 mod recycling;
 mod sandbox_limits;
 mod sandboxes;
+mod steady;
 mod streaming;
 mod updates;
