@@ -1,23 +1,23 @@
 //! The routes that read, use and delete earlier copies. `cluster::apps::copies` makes the decisions.
 
 use api::{
-    Generation,
+    Generation, Revision,
     apps::{Definition, Project},
-    message,
+    message, v1,
 };
 use axum::{
     Extension, Json,
     extract::{Path, State},
 };
 use cluster::{
-    AppAction,
+    AppAction, Command,
     access::permissions::Permission::ChangeNodes,
     apps::{
         copies::{
             self,
             giving_up::{Reuse, reuse},
         },
-        update::Edition,
+        update::{Edition, begin::Decision},
     },
 };
 use http::StatusCode;
@@ -41,29 +41,82 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
     ]
 }
 
+/// An app that does not exist yet, and may take over an earlier copy.
+pub(super) struct NewApp<'a> {
+    pub(super) name: &'a str,
+    /// The copy to run on, instead of the one that is kept for the name.
+    pub(super) chosen: Option<Generation>,
+    pub(super) edition: &'a Edition,
+    pub(super) definition: &'a Definition,
+    pub(super) choices: &'a v1::UpdateApp,
+}
+
+/// Refuses to deploy over a removed app's data, because the update needs a decision.
+fn undecided_reuse(name: &str, question: &v1::UpdateQuestion) -> ApiError {
+    ApiError::conflict(message!(
+        "apps.reuse-undecided",
+        "{situation} To choose what happens, first create app {name} again from its earlier copy. To continue regardless, run `bramble app up` with --yes.",
+        situation = question.text.text.clone(),
+        name
+    ))
+}
+
+/// Makes the deployment `put` replace the app that was created at `revision`.
+fn replace_app(put: &mut AppAction, revision: Revision) {
+    if let AppAction::PutApp { replaces, .. } = put {
+        *replaces = Some(revision.0);
+    }
+}
+
 impl Apps {
-    /// Prepares for a new app to run on the `chosen` copy, or on the one that is kept for its name. If an ordinary
-    /// deployment would not do, recreates the app from that copy, and returns its version and whether to update it.
+    /// Prepares for `put` to deploy the `new` app on an earlier copy. If an ordinary deployment would not do, recreates the
+    /// app from that copy, and makes `put` replace it. Returns whether `put` must then be an update.
     pub(super) async fn reuse_copy(
         &self,
         user: &str,
-        name: &str,
-        chosen: Option<Generation>,
-        (edition, project): (&Edition, &Project),
-    ) -> Result<Option<(u64, bool)>, ApiError> {
-        let reuse = {
-            let state = self.bramble.state();
-            let is_same = |old: &Edition| {
-                let old = self.unseal(&state, name, &old.definition);
-                old.is_ok_and(|old| old.project == *project)
-            };
-            reuse(&state, name, chosen, edition, is_same)
+        new: &NewApp<'_>,
+        put: &mut AppAction,
+    ) -> Result<bool, ApiError> {
+        let (steps, is_update) = self.plan_reuse(user, new, put.clone())?;
+        for step in steps {
+            replace_app(put, self.bramble.change(user, step).await?);
+        }
+        Ok(is_update)
+    }
+
+    /// Returns the steps for [`Self::reuse_copy`], and its result. They are tried on a copy of the state, so that an update
+    /// that cannot begin is refused before anything changes.
+    fn plan_reuse(
+        &self,
+        user: &str,
+        new: &NewApp<'_>,
+        mut put: AppAction,
+    ) -> Result<(Vec<AppAction>, bool), ApiError> {
+        let mut trial = cluster::State::clone(&self.bramble.state());
+        let command = |step: &AppAction| Command::by_user(user, self.bramble.clock.wall(), step.clone());
+        let mut steps = Vec::new();
+        if let Some(copy) = new.chosen {
+            let edition = Box::new(new.edition.clone());
+            let describe = AppAction::DescribeCopy { copy, edition };
+            trial.apply(command(&describe)).into_result()?;
+            steps.push(describe);
+        }
+        let is_same = |old: &Edition| {
+            let old = self.unseal(&trial, new.name, &old.definition);
+            old.is_ok_and(|old| old.project == new.definition.project)
         };
-        let Some(Reuse { recreate, is_update }) = reuse else {
-            return Ok(None);
+        let Some(Reuse { recreate, is_update }) = reuse(&trial, new.name, new.chosen, new.edition, is_same)
+        else {
+            return Ok((steps, false));
         };
-        let version = self.bramble.change(user, recreate).await?;
-        Ok(Some((version.0, is_update)))
+        replace_app(&mut put, trial.apply(command(&recreate)).into_result()?);
+        steps.push(recreate);
+        let model = &new.definition.model;
+        match self.as_update(&trial, &put, model, new.choices, is_update, &mut Vec::new())? {
+            // A question can only be returned with an app.
+            Some(Decision::Ask(question)) => Err(undecided_reuse(new.name, &question)),
+            Some(Decision::Begin(..)) | None => Ok((steps, is_update)),
+        }
     }
 
     /// Makes `new` keep the projects that must outlive the app's current definition, or the one kept at its removal.

@@ -30,7 +30,11 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Apps, copies::parse_id, update::pull_policy};
+use super::{
+    Apps,
+    copies::{NewApp, parse_id},
+    update::pull_policy,
+};
 use crate::{
     functions::refresh_images,
     http::{ApiError, Route, SignedIn, Tag, V1Error, post, put, read_json},
@@ -201,16 +205,6 @@ pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
         .ok_or_else(|| ApiError::bad_request(IdError::Name(name.to_owned()).message()))
 }
 
-/// Refuses to deploy over a removed app's data, because the update needs a decision.
-fn undecided_reuse(name: &str, question: &v1::UpdateQuestion) -> ApiError {
-    ApiError::conflict(message!(
-        "apps.reuse-undecided",
-        "{situation} To choose what happens, first create app {name} again from its earlier copy. To continue regardless, run `bramble app up` with --yes.",
-        situation = question.text.text.clone(),
-        name
-    ))
-}
-
 /// An app to create or redeploy.
 pub(super) struct Deployment<'a> {
     pub(super) name: &'a str,
@@ -320,7 +314,7 @@ impl Apps {
             let remove = AppAction::change(name, AppChange::Remove { volumes: false });
             bramble.change(user, remove).await?;
         }
-        let (choices, mut is_update, mut is_recreated) = (deployment.choices, false, false);
+        let (choices, mut is_update) = (deployment.choices, false);
         if let AppAction::PutApp {
             replaces,
             definition,
@@ -329,31 +323,31 @@ impl Apps {
             namespaces,
             restoring: false,
             ..
-        } = &mut action
+        } = &action
         {
             let edition = Edition {
                 definition: definition.clone(),
                 outline: outline.clone(),
                 images: images.clone(),
             };
-            if let Some(copy) = deployment.copy {
-                let edition = Box::new(edition.clone());
+            if replaces.is_none() {
+                let new = NewApp {
+                    name,
+                    chosen: deployment.copy,
+                    edition: &edition,
+                    definition: &deployment.definition,
+                    choices: &choices,
+                };
+                is_update = self.reuse_copy(user, &new, &mut action).await?;
+            } else if let Some(copy) = deployment.copy {
+                let edition = Box::new(edition);
                 bramble
                     .change(user, AppAction::DescribeCopy { copy, edition })
                     .await?;
-                if replaces.is_some() {
-                    let allow = AppChange::Allow(namespaces.clone());
-                    bramble.change(user, AppAction::change(name, allow)).await?;
-                    self.use_copy(user, copy).await?;
-                    return Ok((notes, None));
-                }
-            }
-            if replaces.is_none() {
-                let new = (&edition, &deployment.definition.project);
-                let reused = self.reuse_copy(user, name, deployment.copy, new).await?;
-                is_recreated = reused.is_some();
-                (*replaces, is_update) =
-                    reused.map_or((None, false), |(version, is_update)| (Some(version), is_update));
+                let allow = AppChange::Allow(namespaces.clone());
+                bramble.change(user, AppAction::change(name, allow)).await?;
+                self.use_copy(user, copy).await?;
+                return Ok((notes, None));
             }
         }
         if is_update {
@@ -363,18 +357,13 @@ impl Apps {
             ));
         }
         match self.as_update(
+            &bramble.state(),
             &action,
             &deployment.definition.model,
             &choices,
             is_update,
             &mut notes,
         )? {
-            // A question is about an app that exists, and promises that nothing has changed yet.
-            Some(Decision::Ask(question)) if is_recreated => {
-                let remove = AppAction::change(name, AppChange::Remove { volumes: false });
-                bramble.change(user, remove).await?;
-                return Err(undecided_reuse(name, &question));
-            }
             Some(Decision::Ask(question)) => return Ok((Vec::new(), Some(question))),
             Some(Decision::Begin(begin, more)) => {
                 action = AppAction::change(name, AppChange::Update(begin));

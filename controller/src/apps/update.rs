@@ -101,6 +101,7 @@ impl Apps {
     /// progress, or if it `is_required`. Adds messages for the user to `notes`.
     pub(super) fn as_update(
         &self,
+        state: &cluster::State,
         deployment: &AppAction,
         model: &Model,
         choices: &v1::UpdateApp,
@@ -125,14 +126,13 @@ impl Apps {
             outline,
             images,
         };
-        let state = self.bramble.state();
         // A deployment that replaces another version is refused when it is applied.
         let app = state.apps().get(&name);
         let Some(app) = app.filter(|app| app.content == Content::Ready && app.version == replaces) else {
             return Ok(None);
         };
         let (changes, is_updating) = (
-            image_changes(&state, app, &edition),
+            image_changes(state, app, &edition),
             app.updates.incoming().is_some(),
         );
         if changes.is_empty() && !is_updating && !is_required {
@@ -153,19 +153,19 @@ impl Apps {
             choices,
             deployment: Some(namespaces),
         };
-        self.decide(&name, app, request).map(Some)
+        self.decide(state, &name, app, request).map(Some)
     }
 
-    fn decide(&self, name: &str, app: &App, request: Request<'_>) -> Result<Decision, ApiError> {
-        let (state, memory) = (self.bramble.state(), self.bramble.memory());
-        begin::decide(
-            memory.nodes(&state),
-            name,
-            app,
-            request,
-            self.bramble.clock.wall(),
-        )
-        .map_err(ApiError::conflict)
+    fn decide(
+        &self,
+        state: &cluster::State,
+        name: &str,
+        app: &App,
+        request: Request<'_>,
+    ) -> Result<Decision, ApiError> {
+        let memory = self.bramble.memory();
+        begin::decide(memory.nodes(state), name, app, request, self.bramble.clock.wall())
+            .map_err(ApiError::conflict)
     }
 
     async fn change_updates(&self, user: &str, name: &str, update: Update) -> Result<(), ApiError> {
@@ -273,7 +273,7 @@ async fn update(
         choices: &choices,
         deployment: None,
     };
-    match apps.decide(&name, &app, request)? {
+    match apps.decide(&apps.bramble.state(), &name, &app, request)? {
         Decision::Ask(question) => check.question = Some(question),
         Decision::Begin(begin, notes) => {
             apps.change_updates(&user, &name, begin).await?;

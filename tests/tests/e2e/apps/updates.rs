@@ -72,6 +72,10 @@ fn deletions_are_confirmed_on_a_terminal(bramble: &Bramble, operator: &Operator)
 fn a_removed_apps_data_is_copied_before_another_image_uses_it(bramble: &Bramble, operator: &Operator) {
     operator.succeeds("app remove site");
     release(bramble, 0);
+    // An update that cannot begin does not bring the app back.
+    let request = serde_json::json!({"compose": SITE, "give_up": ["none"]});
+    assert_eq!(bramble.send("PUT", "/api/v1/apps/site", &request).status, 409);
+    assert_eq!(bramble.send("GET", "/api/v1/apps/site", &Value::Null).status, 404);
     bramble
         .engine(0)
         .docker(&["tag", "debian-tools:test", "setup:latest"])
