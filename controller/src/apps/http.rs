@@ -291,7 +291,9 @@ async fn set_standby(
                 "apps.standby-at-home",
                 "the standby copy must be on another Pi than the app"
             ))),
-            place if app.standby.is_some() => Ok(AppChange::MoveStandby { place, every_minutes }),
+            place if app.standby.as_ref().is_some_and(|standby| standby.place != place) => {
+                Ok(AppChange::MoveStandby { place, every_minutes })
+            }
             place => Ok(AppChange::Standby { place, every_minutes }),
         }
     })?;
