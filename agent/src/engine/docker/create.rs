@@ -16,7 +16,7 @@ use bollard::models::{
     RestartPolicyNameEnum, SystemInfo,
 };
 
-use super::labels::{Labels, MEMORY_LIMIT};
+use super::labels::{Labels, MEMORY_LIMIT, mark_secrets};
 use crate::{
     engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_MAX_OPEN_FILES},
     images::builtin::Kit,
@@ -181,6 +181,9 @@ pub(super) fn confined(
 /// Mounts `directory` as the replica's secrets.
 pub(super) fn mount_secrets(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/var/openfaas/secrets");
+    if let Some(labels) = &mut body.labels {
+        mark_secrets(labels);
+    }
 }
 
 /// Mounts `directory` as the function's source code, and limits the number of open files. Writes go to a tmpfs of half

@@ -20,6 +20,8 @@ pub const REPLICA: &str = "bramble.replica";
 pub const FUNCTION: &str = "bramble.function";
 /// Version of the function.
 pub const VERSION: &str = "bramble.version";
+/// Replaces [`VERSION`] on a container that has secrets mounted.
+const SECRETS_VERSION: &str = "bramble.secrets-version";
 /// The generation of the leader's orders that created the container.
 pub const GENERATION: &str = "bramble.generation";
 /// The grace period for stopping, in seconds.
@@ -125,7 +127,7 @@ impl Labels {
         Some(Self {
             replica: get(labels, REPLICA)?,
             function: get(labels, FUNCTION)?,
-            version: get(labels, VERSION)?,
+            version: get(labels, VERSION).or_else(|| get(labels, SECRETS_VERSION))?,
             generation: get(labels, GENERATION)?,
             grace: Duration::from_secs(get(labels, GRACE)?),
             implied_limit: get(labels, TIME_LIMIT).map(Duration::from_secs),
@@ -136,6 +138,14 @@ impl Labels {
                 Egress::ALL
             },
         })
+    }
+}
+
+/// Makes a container's labels unreadable for the previous release, which then replaces the container after a rollback.
+/// It would never update the container's secrets, because it keeps them in another folder.
+pub(super) fn mark_secrets(labels: &mut HashMap<String, String>) {
+    if let Some(version) = labels.remove(VERSION) {
+        labels.insert(SECRETS_VERSION.to_owned(), version);
     }
 }
 
@@ -158,6 +168,13 @@ mod tests {
         let written = labels.write(NodeId::from_number(1), "hedge");
         assert!(!written.contains_key(EGRESS));
         assert_eq!(Labels::read(&written, "hedge").as_ref(), Some(&labels));
+        let mut with_secrets = written;
+        mark_secrets(&mut with_secrets);
+        assert!(
+            !with_secrets.contains_key(VERSION),
+            "the previous release needs it"
+        );
+        assert_eq!(Labels::read(&with_secrets, "hedge").as_ref(), Some(&labels));
         labels.egress = Egress::INTERNET;
         let written = labels.write(NodeId::from_number(1), "hedge");
         assert_eq!(Labels::read(&written, "hedge"), Some(labels));
