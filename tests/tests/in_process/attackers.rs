@@ -6,7 +6,12 @@ mod forger;
 
 use std::{fs, net::SocketAddr, sync::Arc, time::Duration};
 
-use api::{Memory, NodeFacts, nodes::join::Standing};
+use api::{
+    Memory, NodeFacts,
+    functions::{logs::LOGS_PATH, source::CACHED_DATA_PREFIX},
+    nodes::join::Standing,
+    queue::runs::PROGRESS_PATH,
+};
 use fixtures::announcement;
 use http::{Request, StatusCode};
 use serde_json::{Value, json};
@@ -123,6 +128,30 @@ fn peer(nodes: &mut Nodes, number: usize) -> Peer {
     Peer {
         id: node["id"].as_str().unwrap().parse().unwrap(),
         address: nodes.node_port(number),
+    }
+}
+
+#[test]
+fn only_a_controller_can_read_a_node_s_cached_files_and_logs() {
+    let mut nodes = two_pis();
+    let peers = [0, 1].map(|number| peer(&mut nodes, number));
+    let [controller, other] =
+        [0, 1].map(|number| Arc::new(Identity::load(&nodes.folder(number).join("identity")).unwrap()));
+    let file = format!("{CACHED_DATA_PREFIX}{}", "0".repeat(64));
+    for (path, allowed) in [
+        (file.as_str(), StatusCode::NOT_FOUND),
+        (LOGS_PATH, StatusCode::BAD_REQUEST),
+        (PROGRESS_PATH, StatusCode::BAD_REQUEST),
+    ] {
+        // The routes name the controllers, and may arrive a little later.
+        for (from, to, status) in [
+            (&other, peers[0], StatusCode::FORBIDDEN),
+            (&controller, peers[1], allowed),
+        ] {
+            nodes.wait(&format!("{status} for {path}"), |nodes| {
+                (nodes.run(request_status(from, to, path)) == Some(status)).then_some(())
+            });
+        }
     }
 }
 
