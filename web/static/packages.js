@@ -10,8 +10,14 @@ import { t } from "./texts.js";
 const FILE = "requirements.txt";
 const POLL_MS = 500;
 const MAX_POLLS = 1200;
-/** The ids of the reasons that a Pi reports when it cannot install packages. */
-const FAILURES = ["install-failed", "no-room-for-packages", "packages-not-locked", "wheel-damaged", "wheel-unavailable"].map((name) => `replicas.${name}`);
+/** The ids of the reasons that a Pi reports when it cannot provide packages or data files. */
+const FAILURES = [
+  "files.no-room", "files.unavailable", "replicas.install-failed", "replicas.no-room-for-packages", "replicas.packages-not-locked",
+  "replicas.source-unwritable", "replicas.wheel-damaged", "replicas.wheel-unavailable",
+];
+
+/** @param {Placement} placement */
+const hasFailed = ({ reason_i18n: reason }) => FAILURES.includes(reason?.id ?? "");
 
 /** @param {Files} files */
 const hasPackages = (files) => "handler.py" in files && Boolean(files[FILE]?.trim());
@@ -28,14 +34,16 @@ export function announcePackages(before, after) {
 }
 
 /**
- * Returns the replicas that have the latest settings, but not yet this `version` of the code.
+ * Returns the replicas that have the latest settings, but not yet this `version` of the code. None is waited for once
+ * its trial has failed: they then keep serving the previous code, and Run shows the error.
  * @param {{ name: string, namespace: string }} fn
  * @param {number} version
  */
 async function replicasBehind({ name, namespace }, version) {
-  /** @type {{ version: number, placements: Placement[] }} */
+  /** @type {{ version: number, placements: Placement[], trial?: { result: string } }} */
   const latest = await get(`/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`);
-  return latest.placements.filter((placement) => placement.version === latest.version && (placement.source ?? 0) < version);
+  const behind = latest.placements.filter((placement) => placement.version === latest.version && (placement.source ?? 0) < version);
+  return latest.trial?.result === "failed" ? behind.filter(hasFailed) : behind;
 }
 
 /**
@@ -58,7 +66,7 @@ export async function packagesInstalled(fn, version) {
     say($("state"), t("packages.installing"));
     await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
     const behind = await replicasBehind(fn, version);
-    const failed = behind.find(({ reason_i18n: reason }) => FAILURES.includes(reason?.id ?? ""));
+    const failed = behind.find(hasFailed);
     if (failed) throw new Refusal(0, t("packages.failed", { node: failed.node, reason: failed.reason }));
     if (!behind.some(({ phase }) => ["starting", "ready"].includes(phase))) return;
   }
