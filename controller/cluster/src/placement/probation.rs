@@ -53,8 +53,6 @@ struct Record {
     number: u64,
     retried_at: Option<Moment>,
     failing_since: Option<Moment>,
-    /// The replicas that have been given a code update, with the number of restarts that they had then.
-    loading: BTreeMap<ReplicaId, u32>,
     /// The version that serves on probation: the fallback if it is unproven, and otherwise the update.
     watch: Watch,
 }
@@ -202,6 +200,20 @@ impl<'a, 'e> Update<'a, 'e> {
         (Some(stage), reason)
     }
 
+    /// Returns a verdict if a code update has passed or failed. Nodes also report code that takes its replica down.
+    fn judge_code(&self) -> Option<Verdict> {
+        if self.fallback.stage == Stage::Failed {
+            return None;
+        }
+        let replicas = || self.new.iter().copied();
+        if let Some(error) = replicas().find_map(|new| self.load(new).error()) {
+            return Some((Some(Stage::Failed), error.clone()));
+        }
+        let has_loaded = |new: (ReplicaId, &Replica)| self.load(new) == Load::Done;
+        let all_agree = replicas().all(|new| new.1.phase == Phase::Failing || has_loaded(new));
+        (all_agree && replicas().any(has_loaded)).then(Verdict::default)
+    }
+
     fn has_broken_fallback(&self) -> bool {
         let is_broken = |old: (ReplicaId, &Replica)| {
             old.1.phase == Phase::Failing && old.1.restarts > 0 || last_error(self.report(old)).is_some()
@@ -235,7 +247,7 @@ impl Record {
 
         let is_code_update = function.fallback_code().is_some();
         let verdict = if is_code_update {
-            self.judge_code(update)
+            update.judge_code()
         } else {
             self.judge_settings(update, draft)
         };
@@ -278,43 +290,6 @@ impl Record {
         Some(match self.watch.judge(&update.old, update.evidence.now)? {
             End::Crashed(..) => Proven::Restore,
             End::Passed => Proven::Drop,
-        })
-    }
-
-    /// Returns a verdict if a code update has passed or failed.
-    fn judge_code(&mut self, update: &Update<'_, '_>) -> Option<Verdict> {
-        if update.fallback.stage == Stage::Failed {
-            return None;
-        }
-        let replicas = || update.new.iter().copied();
-        if let Some(error) = replicas().find_map(|new| update.load(new).error()) {
-            return Some((Some(Stage::Failed), error.clone()));
-        }
-        let has_loaded = |new: (ReplicaId, &Replica)| update.load(new) == Load::Done;
-        if replicas().any(has_loaded) {
-            let all_agree = replicas().all(|new| new.1.phase == Phase::Failing || has_loaded(new));
-            return all_agree.then(Verdict::default);
-        }
-        // Code that takes its container down while it loads is never reported.
-        for (id, replica) in replicas() {
-            let report = update.report((id, replica));
-            if replica.phase == Phase::Ready
-                && report.is_some_and(|report| update.function.is_latest_in(report))
-            {
-                self.loading.entry(id).or_insert(replica.restarts);
-            }
-        }
-        let has_crashed = replicas().any(|(id, replica)| {
-            self.loading
-                .get(&id)
-                .is_some_and(|before| replica.restarts > *before)
-        });
-        has_crashed.then(|| {
-            let reason = message!(
-                "functions.update-crashed-loading",
-                "a replica stopped while it was loading the code"
-            );
-            (Some(Stage::Failed), reason)
         })
     }
 

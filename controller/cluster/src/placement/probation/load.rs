@@ -40,7 +40,7 @@ impl<'a> Load<'a> {
                 let error = tried.error.as_ref();
                 error.map_or(Self::Done, |error| Self::Failed(&error.text))
             }
-            None if function.is_latest_in(report) && !tries() => Self::Done,
+            None if report.source.is_some_and(|code| function.is_latest_code(code)) && !tries() => Self::Done,
             _ => Self::Pending,
         }
     }
@@ -51,13 +51,6 @@ impl<'a> Load<'a> {
             Self::Failed(error) => Some(error),
             Self::Pending | Self::Done => None,
         }
-    }
-}
-
-impl Function {
-    /// Whether a replica with the latest settings has been given the latest code.
-    pub(super) fn is_latest_in(&self, report: &ReplicaReport) -> bool {
-        report.source.is_some_and(|code| self.is_latest_code(code))
     }
 }
 
