@@ -62,7 +62,7 @@ pub(crate) struct Order {
 pub(crate) struct Code {
     /// `None` until code has been written.
     pub(crate) pointer: Option<Pointer>,
-    /// Why the latest code is incomplete, if it is waiting for wheels or data files.
+    /// Why the latest code is incomplete, if it is waiting for wheels, data files or room.
     pub(crate) delay: Option<Message>,
 }
 
@@ -86,7 +86,7 @@ pub(crate) type SourceCode = FunctionFiles<SourceFiles>;
 enum Problem {
     /// The leader has sent other code than the ordered one.
     OtherCode,
-    /// Wheels or data files are missing.
+    /// Wheels or data files are missing, or the code cannot be stored.
     Delayed(Message),
     Failed(Message),
 }
@@ -177,12 +177,12 @@ impl SourceFiles {
     }
 
     fn unwritable(&self, error: &io::Error) -> Problem {
-        let what = message!(
+        Problem::Delayed(message!(
             "replicas.source-unwritable",
-            "failed to store source code in {path}",
-            path = self.store.home.display()
-        );
-        Problem::Failed(Message::join(": ", [what, error.to_string().into()]))
+            "failed to store source code in {path}: {error}",
+            path = self.store.home.display(),
+            error = error.to_string()
+        ))
     }
 
     async fn fetch(&self, target: &Target, order: &Order) -> Result<(), Problem> {

@@ -25,6 +25,9 @@ const POLL_INTERVALS: Backoff = Backoff::new(Duration::from_millis(20), Duration
 /// How long a version may stay untried before the bramble is asked to try it, because the function may be asleep.
 const TRIAL_DELAY: Duration = Duration::from_millis(100);
 
+/// How often that request is repeated, because a new leader does not know about it.
+const TRIAL_INTERVAL: Duration = Duration::from_secs(5);
+
 /// How long a function may appear stuck before the command gives up. Offline nodes can come back, and a replica that
 /// crashed once may start on the next attempt.
 const STUCK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -32,13 +35,15 @@ const STUCK_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to retry an unresponsive bramble, which may be electing a leader.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The message ids that a node reports when it cannot provide a function's packages or data files.
-const PACKAGE_FAILURES: [&str; 6] = [
+/// The message ids that a node reports when it cannot provide a function's code, packages or data files.
+const PACKAGE_FAILURES: [&str; 8] = [
     "files.no-room",
     "files.unavailable",
     "replicas.install-failed",
     "replicas.no-room-for-packages",
     "replicas.packages-not-locked",
+    "replicas.source-unwritable",
+    "replicas.wheel-damaged",
     "replicas.wheel-unavailable",
 ];
 
@@ -260,7 +265,7 @@ async fn poll(
 ) -> Result<String, Failure> {
     let (started, shown) = (Instant::now(), connect::display_name(name));
     let (mut stuck_since, mut unreachable_since) = (None, None);
-    let (mut polls, mut has_asked) = (0, goal == Goal::Scaled);
+    let (mut polls, mut ask_at) = (0, started + TRIAL_DELAY);
     loop {
         if polls > 0 {
             sleep(POLL_INTERVALS.nth(polls - 1)).await;
@@ -280,14 +285,15 @@ async fn poll(
         };
         unreachable_since = None;
         let result = function.trial.as_ref().map(|trial| trial.result);
-        if !has_asked && result == Some(TrialResult::Pending) && started.elapsed() >= TRIAL_DELAY {
-            // If this is refused, the function's status says why. After an election, it has to be sent again.
+        if goal != Goal::Scaled && result == Some(TrialResult::Pending) && Instant::now() >= ask_at {
+            // If this is refused, the function's status says why.
             let path = format!("{}/trial", describe::path(name));
             let response = api
                 .send_bytes(Method::POST, &path, Vec::new(), Duration::ZERO)
                 .await;
-            has_asked = response.is_ok_and(|response| !response.status.is_server_error());
-            polls = if has_asked { 1 } else { polls };
+            if response.is_ok_and(|response| !response.status.is_server_error()) {
+                (polls, ask_at) = (1, now + TRIAL_INTERVAL);
+            }
         }
         let (sentences, elapsed) = (explanation(&function), started.elapsed().as_secs_f64());
         match progress_towards(goal, &function) {
@@ -435,6 +441,7 @@ mod tests {
     #[test]
     fn failed_package_installation_is_reported() {
         let mut behind = function(1, &[("ready", 9, Some(9))], false);
+        behind.trial = on_trial(TrialResult::Pending, 7).trial;
         behind.source = Some(SourceInUse {
             runtime: Runtime::Python,
             version: 12,
@@ -443,14 +450,16 @@ mod tests {
         for (id, expected) in [
             ("installing-packages", working),
             ("install-failed", Progress::Stuck),
+            ("source-unwritable", Progress::Stuck),
+            ("wheel-damaged", Progress::Stuck),
         ] {
             let id = serde_json::json!({"id": format!("replicas.{id}")});
             behind.placements[0].reason =
                 Message::from_parts("disk full", serde_json::from_value(id).unwrap());
-            assert_eq!(progress(&behind), expected);
+            assert_eq!(progress_towards(Goal::Ready, &behind), expected);
         }
         assert_eq!(
-            package_failure(&behind).unwrap(),
+            explanation(&behind),
             "pi still runs the previous code: disk full."
         );
     }
