@@ -248,7 +248,6 @@ impl FunctionSpec {
         };
         spec.lift_rules()?;
         spec.check_amounts()?;
-        spec.check_process()?;
         Probe::check(&spec.annotations)?;
         spec.devices_annotation()
             .map_or(Ok(Devices::default()), str::parse)

@@ -8,11 +8,26 @@ const SERVERS: &str = "base64 blink caesar certinfo cows csv2json curl dice echo
     left-pad load-page markdown moon morse nslookup palette primes qrcode resize temperature tone wordcount";
 
 impl FunctionSpec {
-    pub(super) fn check_process(&self) -> Result<(), SpecError> {
-        let mut variables = ["fprocess", "function_process"]
-            .iter()
-            .filter_map(|name| self.env.get(*name));
-        let has_process = self.process.is_some() || variables.any(|value| !value.trim().is_empty());
+    /// Returns the ways in which the spec sets a process.
+    fn processes(&self) -> [Option<&String>; 3] {
+        let variable = |name: &str| self.env.get(name).filter(|value| !value.trim().is_empty());
+        [
+            self.process.as_ref(),
+            variable("fprocess"),
+            variable("function_process"),
+        ]
+    }
+
+    /// Checks that the image can run the spec's process. `edited` is the stored spec that this one was made from.
+    ///
+    /// # Errors
+    /// [`SpecError::UnusedProcess`], unless `edited` had the same image and process. Those must not block other changes.
+    pub fn check_process(&self, edited: Option<&Self>) -> Result<(), SpecError> {
+        let processes = self.processes();
+        if edited.is_some_and(|edited| edited.image == self.image && edited.processes() == processes) {
+            return Ok(());
+        }
+        let has_process = processes.iter().any(Option::is_some);
         match built_in(&self.image) {
             Some(name) if has_process && SERVERS.split(' ').any(|server| server == name) => {
                 Err(SpecError::UnusedProcess(self.image.clone()))
@@ -36,7 +51,13 @@ mod tests {
             let image = format!("bramble/{}:latest", function["name"].as_str().unwrap());
             let check = |process: &str, variable: &str| {
                 let deployment = json!({"service": "a", "image": image, "envProcess": process, "envVars": {"fprocess": variable}});
-                FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), "").err()
+                let spec = FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), "").unwrap();
+                assert_eq!(
+                    spec.check_process(Some(&spec)),
+                    Ok(()),
+                    "a stored process blocks no edit"
+                );
+                spec.check_process(None).err()
             };
             let is_server = function["entrypoint"][0] == "functions";
             let expected = is_server.then(|| SpecError::UnusedProcess(image.clone()));

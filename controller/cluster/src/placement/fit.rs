@@ -107,7 +107,10 @@ impl Trial<'_> {
             Err(error) => return with_problem(fit, &error),
         };
         let edited = self.state.function(&spec.name).map(|function| &*function.spec);
-        if let Err(error) = spec.check_stray_rules(edited) {
+        if let Err(error) = spec
+            .check_stray_rules(edited)
+            .and_then(|()| spec.check_process(edited))
+        {
             return with_problem(fit, &error);
         }
         let is_missing = |secret: &String| self.state.secret(&SecretName::new(namespace, secret)).is_none();

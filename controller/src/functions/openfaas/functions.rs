@@ -317,6 +317,7 @@ fn check_deployment(
 ) -> Result<FunctionSpec, ApiError> {
     let spec = FunctionSpec::check(deployment, namespace).map_err(|error| invalid_deployment(&error))?;
     spec.check_stray_rules(edited)
+        .and_then(|()| spec.check_process(edited))
         .map_err(|error| invalid_deployment(&error))?;
     let missing = |secret: &&String| {
         let name = SecretName::new(namespace, secret);
