@@ -68,7 +68,7 @@ impl Head {
     /// Returns the error, given the start of the body.
     pub(crate) fn error(self, body: &[u8]) -> CallError {
         let (message, response) = match first_line(body) {
-            Some(line) if self.is_explained => (self.explanation(line), None),
+            Some(line) if self.is_explained => (self.explanation(whole_sentences(line, body)), None),
             line => (CallError::status_message(self.status.as_u16()), line),
         };
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
@@ -109,7 +109,34 @@ fn first_line(body: &[u8]) -> Option<String> {
     (!is_binary).then(|| line.replace(char::is_control, " "))
 }
 
+/// Removes the last sentence of `line` if [`first_line`] has cut it short, unless it is the only one.
+fn whole_sentences(mut line: String, body: &[u8]) -> String {
+    let is_cut = body
+        .get(..MAX_TEXT_BYTES)
+        .is_some_and(|start| !start.contains(&b'\n'));
+    if is_cut && let Some(end) = line.rfind(". ") {
+        line.truncate(end + 1);
+    }
+    line
+}
+
 /// Describes a response that counts as a failure, given the start of its body.
 pub fn describe_failure(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallError {
     Head::new(status, &headers.into()).error(body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_explanation_ends_with_a_whole_sentence() {
+        let headers = HeaderMap::from_iter([(
+            http::HeaderName::from_static("x-function-error"),
+            http::HeaderValue::from_static("a.js:1"),
+        )]);
+        let body = format!("a.js, line 1: it is missing. Use {}.", "this, ".repeat(60));
+        let error = describe_failure(StatusCode::INTERNAL_SERVER_ERROR, &headers, body.as_bytes());
+        assert_eq!(error.text, "a.js, line 1: it is missing.");
+    }
 }

@@ -34,7 +34,7 @@ module.exports = {
   "assignment": "the left side of `=` must be a variable. To compare two values, write `===`.",
   "no-value": "this declaration needs a value, as in `const size = 1`.",
   "python-syntax": "JavaScript does not use `{written}` here. Write `{instead}` instead.",
-  "unknown-module": "the module `{module}` is not available. You can use the function's own files and these modules: {known}. Other modules and npm packages need an image.",
+  "unknown-module": "the module `{module}` is not available. Packages from npm need an image. You can use the function's own files and these modules: {known}.",
   "missing-member": "`{name}` is part of Node.js, but is not available in Bramble. To use it, build an image with Node.js.",
   "replaced-module": "the module `{module}` is not available. Use `{instead}` instead.",
   "own-module": "the module `{module}` is not available. To load the function's own file, write `./{module}`.",
