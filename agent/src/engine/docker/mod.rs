@@ -26,6 +26,7 @@ pub(crate) mod apps;
 mod callers;
 mod cgroups;
 mod client;
+mod command;
 mod containers;
 mod create;
 mod devices;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     Connection, DockerEngine,
     client::{is_unreachable, start_failed, status},
-    create, devices, images,
+    command, create, devices, images,
     labels::{Labels, RUNTIME},
     network, program, sandboxes,
 };
@@ -226,7 +226,7 @@ impl DockerEngine {
             .await
             .map_err(refused)?;
         if let Some(desired) = desired
-            && let Err(error) = self.check_page_size(connection, desired, &id, &image).await
+            && let Err(error) = self.check_programs(connection, desired, &id, &image).await
         {
             _ = self.remove(&connection.docker, &id).await;
             return Err(error);
@@ -277,9 +277,9 @@ impl DockerEngine {
         image.await.map(|_| true)
     }
 
-    /// Fails with an explanation if the image's program does not support this kernel's page size. Succeeds if the
-    /// supported size cannot be determined.
-    async fn check_page_size(
+    /// Fails with an explanation if the image's program does not support this kernel's page size, or if an update's
+    /// command is missing. Succeeds if that cannot be determined.
+    async fn check_programs(
         &self,
         connection: &Connection,
         desired: &DesiredReplica,
@@ -288,6 +288,10 @@ impl DockerEngine {
     ) -> Result<(), EngineError> {
         if desired.image.is_none() {
             return Ok(());
+        }
+        // Other replicas replace nothing, and should start as fast as they can.
+        if desired.is_update {
+            command::check(&connection.docker, container).await?;
         }
         let page_size = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
         match images::pages::max_page_size(&connection.docker, &self.config.image_store, container, image)

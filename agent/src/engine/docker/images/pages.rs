@@ -23,7 +23,8 @@ const TAR_HEADER: usize = 512;
 const ENTRY_TYPE: (usize, [u8; 2]) = (156, [b'0', 0]);
 
 /// The default search path, for images that do not set one.
-const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(in super::super) const DEFAULT_PATH: &str =
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Returns the largest page size in bytes that the program of image `id` supports, if it can be determined. `container`
 /// must have been created from that image. The result is cached.
