@@ -286,12 +286,12 @@ impl DockerEngine {
         container: &str,
         image: &str,
     ) -> Result<(), EngineError> {
+        // Other replicas replace nothing, and should start as fast as they can.
+        if desired.is_update && desired.source.is_none() {
+            command::check(&connection.docker, container).await?;
+        }
         if desired.image.is_none() {
             return Ok(());
-        }
-        // Other replicas replace nothing, and should start as fast as they can.
-        if desired.is_update {
-            command::check(&connection.docker, container).await?;
         }
         let page_size = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
         match images::pages::max_page_size(&connection.docker, &self.config.image_store, container, image)
