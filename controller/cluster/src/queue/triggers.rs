@@ -16,6 +16,7 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{FunctionName, Timestamp, queue::schedule::MISSED_RUNS};
 
 use crate::state::State;
+pub(crate) use cursor::Bookmark;
 use cursor::MAX_DELAY;
 pub use preview::preview;
 pub use status::{Clock, Memory, trigger};

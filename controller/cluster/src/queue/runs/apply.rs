@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{FunctionName, Revision, Timestamp, message, queue::events::EventKind};
 use serde::{Deserialize, Serialize};
 
-use super::{Run, RunHistory, put};
+use super::{Bookmark, Run, RunHistory, put};
 use crate::state::{
     activity::{About, Kind},
     apply::Change,
@@ -28,6 +28,9 @@ pub struct RunChanges {
     /// The time up to which the schedule has been dealt with, if that has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fired: Option<Timestamp>,
+    /// The bookmark for that time, if it differs from the stored one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bookmark: Option<Bookmark>,
     pub(super) runs: Vec<Run>,
 }
 
@@ -57,6 +60,9 @@ impl Change<'_> {
                 .extend(changes.fired.map(|fired| (name.clone(), fired)));
             let history = Arc::make_mut(queue.runs.entry(name.clone()).or_default());
             history.revision = revision;
+            if changes.bookmark.is_some() {
+                history.bookmark = changes.bookmark;
+            }
             let mut reasons = Vec::new();
             for run in changes.runs {
                 let was_settled = history.runs.iter().any(|old| old.id == run.id && !old.is_live());

@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use api::{Message, NodeId, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
+use super::triggers::Bookmark;
 pub use apply::RunChanges;
 pub use attempt::{Attempt, Call, Ending};
 pub use runner::{Pass, Proposal, Runner, Turn};
@@ -40,6 +41,8 @@ pub struct RunHistory {
     revision: u64,
     /// Oldest first.
     runs: Vec<Run>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bookmark: Option<Bookmark>,
 }
 
 /// The record of a run's latest attempt, or of consecutive runs that were passed over for the same reason.

@@ -114,7 +114,7 @@ impl Runner {
             self.note_handled(state, memory);
         }
         pass.proposal = if turn.can_record {
-            self.record(state, starts, turn)
+            self.record(state, memory, starts, turn)
         } else {
             note_times(starts)
         };
@@ -189,6 +189,7 @@ impl Runner {
     fn record(
         &self,
         state: &State,
+        memory: &Memory,
         mut starts: BTreeMap<FunctionName, Start>,
         turn: Turn<'_>,
     ) -> Option<Proposal> {
@@ -213,7 +214,18 @@ impl Runner {
             }
             bytes += runs.iter().map(Run::text_bytes).sum::<usize>();
             let created = (!state.queue.runs.contains_key(name)).then_some(pending.created);
-            changes.insert(name.clone(), RunChanges { created, fired, runs });
+            let bookmark = fired
+                .filter(|_| turn.is_leading)
+                .and_then(|fired| memory.new_bookmark(state, name, fired));
+            changes.insert(
+                name.clone(),
+                RunChanges {
+                    created,
+                    fired,
+                    bookmark,
+                    runs,
+                },
+            );
         }
         (!changes.is_empty()).then(|| Proposal {
             action: QueueAction::RecordRuns {
@@ -300,6 +312,7 @@ fn note_times(starts: BTreeMap<FunctionName, Start>) -> Option<Proposal> {
             RunChanges {
                 created: None,
                 fired,
+                bookmark: None,
                 runs,
             },
         )

@@ -1,3 +1,4 @@
+mod clocks;
 mod simulation;
 
 use std::time::Duration;
@@ -38,6 +39,9 @@ struct Leader {
     runner: Runner,
     memory: Memory,
     seconds: u64,
+    /// The minutes by which the wall clock is fast.
+    clock_error: i64,
+    zone: &'static str,
     can_record: bool,
     /// The size of each command so far.
     commits: Vec<usize>,
@@ -51,6 +55,8 @@ impl Leader {
             runner: Runner::new(3_000_000_000),
             memory: Memory::default(),
             seconds: 0,
+            clock_error: 0,
+            zone: "UTC",
             can_record: true,
             commits: Vec::new(),
             searches: Vec::new(),
@@ -62,7 +68,9 @@ impl Leader {
     }
 
     fn wall(&self) -> Timestamp {
-        Timestamp::from_millis(NOON_MS + self.seconds * 1000)
+        Timestamp::from_millis(
+            (NOON_MS + self.seconds * 1000).saturating_add_signed(self.clock_error * 60_000),
+        )
     }
 
     fn restart(&mut self) {
@@ -76,7 +84,7 @@ impl Leader {
         let turn = Turn {
             now: moment(seconds * 1000),
             wall: self.wall(),
-            zone: "UTC",
+            zone: self.zone,
             is_leading: true,
             can_record: self.can_record,
         };

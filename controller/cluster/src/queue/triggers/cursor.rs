@@ -3,12 +3,13 @@
 //! The rules are those of Debian's cron. After a change of less than [`CORRECTION`], fixed times that were skipped run at
 //! once, and those that come round again are not repeated. Everything else follows the new time.
 
-use std::{iter, time::Duration};
+use std::{iter, mem, time::Duration};
 
 use api::{
     Timestamp,
-    queue::schedule::{CORRECTION, Kind, Schedule},
+    queue::schedule::{CORRECTION, Kind, Schedule, offset_ms},
 };
+use serde::{Deserialize, Serialize};
 
 use crate::time::CLOCK_IS_SET_FROM;
 
@@ -46,6 +47,22 @@ struct Leap {
     at: Timestamp,
     /// The runs up to these times are too late.
     too_late: Times,
+}
+
+/// What the next leader needs besides the time of the last run, so that it repeats no fixed time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bookmark {
+    /// The bramble's time zone at the last run.
+    pub(super) zone: String,
+    /// The end of a repeated period, for each of the [`FIXED`] kinds.
+    held: [Option<Timestamp>; 2],
+}
+
+/// Returns the moment at which the local time is that of `time`, after it has moved forwards by `shift_ms`. Returns `None`
+/// for a shift of `limit` or more.
+fn shifted(time: Timestamp, shift_ms: i64, limit: Duration) -> Option<Timestamp> {
+    let millis = time.millis().saturating_add_signed(-shift_ms);
+    (Duration::from_millis(shift_ms.unsigned_abs()) < limit).then_some(Timestamp::from_millis(millis))
 }
 
 pub(super) fn before(time: Timestamp, span: Duration) -> Timestamp {
@@ -138,19 +155,37 @@ impl Cursor {
     /// moved forwards by `shift_ms`.
     pub(super) fn follow_zone(&mut self, checked: Timestamp, shift_ms: i64, now: Timestamp) {
         self.raise(&[Kind::Wildcard], checked);
-        let mut reached = checked;
-        if Duration::from_millis(shift_ms.unsigned_abs()) < CORRECTION {
-            let millis = self.done(Kind::Fixed).max(checked).millis();
-            reached = Timestamp::from_millis(millis.saturating_add_signed(-shift_ms));
-        }
-        self.done[Kind::Fixed as usize] = reached;
+        let reached = self.done(Kind::Fixed).max(checked);
+        self.done[Kind::Fixed as usize] = shifted(reached, shift_ms, CORRECTION).unwrap_or(checked);
         self.owe(&[Kind::Fixed], now);
     }
 
-    /// Follows a leader that was working until just now. Any run that it has left was still ahead by its clock.
-    pub(super) fn take_over(&mut self, schedule: &Schedule, now: Timestamp, zone: &str) {
+    /// Returns what must be stored with the run at `time`.
+    pub(super) fn bookmark(&self, time: Timestamp, zone: &str) -> Bookmark {
+        Bookmark {
+            zone: zone.to_owned(),
+            held: FIXED.map(|kind| Some(self.done(kind)).filter(|done| *done > time)),
+        }
+    }
+
+    /// Continues from the local time that an earlier leader had reached, unless its zone differs by `limit` or more.
+    pub(super) fn resume(&mut self, bookmark: &Bookmark, limit: Duration, now: Timestamp, zone: &str) {
+        let [here, elsewhere] = bookmark
+            .held
+            .map(|held| held.unwrap_or_default().max(self.highest));
+        let shift_ms = offset_ms(here, zone) - offset_ms(here, &bookmark.zone);
+        self.done[Kind::Fixed as usize] = shifted(here, shift_ms, limit).unwrap_or(self.highest);
+        self.raise(&[Kind::FixedElsewhere], elsewhere);
+        // A later deployment still counts.
+        let deployed = mem::take(&mut self.deployed);
+        self.follow_state(self.last, deployed, now);
+    }
+
+    /// Follows a leader that was working until just now. Any run that it has left was still ahead by its clock, and is
+    /// made if it is less than `limit` late.
+    pub(super) fn take_over(&mut self, schedule: &Schedule, limit: Duration, now: Timestamp, zone: &str) {
         let first = schedule.next_after(|kind| FIXED.contains(&kind).then(|| self.done(kind)), zone);
-        if first.is_some_and(|first| now.since(first) < CORRECTION) {
+        if first.is_some_and(|first| now.since(first) < limit) {
             self.owe(&FIXED, now);
         }
     }

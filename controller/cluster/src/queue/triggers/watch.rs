@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Timestamp, queue::schedule::offset_ms};
+use api::{
+    FunctionName, Timestamp,
+    queue::schedule::{CORRECTION, offset_ms},
+};
 
 use super::{
     Memory,
-    cursor::{Cursor, MAX_DELAY, before},
+    cursor::{Bookmark, Cursor, MAX_DELAY, before},
 };
 use crate::{functions::Function, state::State, time::Moment};
 
@@ -27,6 +30,10 @@ struct Reading {
     now: Moment,
     wall: Timestamp,
     zone: String,
+}
+
+fn stored_bookmark<'a>(state: &'a State, name: &FunctionName) -> Option<&'a Bookmark> {
+    state.queue().runs.get(name)?.bookmark.as_ref()
 }
 
 impl Memory {
@@ -59,6 +66,11 @@ impl Memory {
                 continue;
             }
             let mut cursor = self.unadjusted(state, name, function, wall);
+            let bookmark = stored_bookmark(state, name);
+            // Until a user chooses a zone, each leader has its own. However much they differ, a day has each run once.
+            let has_own_zone =
+                state.time_zone().is_none() && bookmark.is_some_and(|stored| stored.zone != zone);
+            let limit = if has_own_zone { Duration::MAX } else { CORRECTION };
             match previous.as_ref().filter(|_| is_known) {
                 Some(previous) => {
                     let elapsed = now.since(previous.now);
@@ -68,15 +80,32 @@ impl Memory {
                         cursor.follow_zone(before(wall, elapsed), shift_ms, wall);
                     }
                 }
-                None => cursor.is_timed = previous.is_some(),
+                None => {
+                    cursor.is_timed = previous.is_some();
+                    if let Some(bookmark) = bookmark {
+                        cursor.resume(bookmark, limit, wall, zone);
+                    }
+                }
             }
             cursor.return_to(wall);
             if is_handover && let Some(schedule) = function.spec.schedule() {
-                cursor.take_over(&schedule, wall, zone);
+                cursor.take_over(&schedule, limit, wall, zone);
             }
             let runs = self.runs_mut(state, name);
             (runs.cursor, runs.handled) = (Some(cursor), None);
         }
+    }
+
+    /// Returns the bookmark for the run at `time`, unless the state already has it.
+    pub(crate) fn new_bookmark(
+        &self,
+        state: &State,
+        name: &FunctionName,
+        time: Timestamp,
+    ) -> Option<Bookmark> {
+        let zone = &self.watch.reading.as_ref()?.zone;
+        let bookmark = self.runs(state, name)?.cursor?.bookmark(time, zone);
+        (stored_bookmark(state, name) != Some(&bookmark)).then_some(bookmark)
     }
 
     /// Returns how far the schedule of `function` has been dealt with.
