@@ -5,10 +5,7 @@ use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
 use api::Timestamp;
 use serde_json::{Value, json};
-use tests::{
-    classroom::{change, python},
-    demo::{Client, Demo},
-};
+use tests::demo::{Client, Demo};
 
 /// Starts a bramble with a function that writes each request's query to standard error.
 fn start_with_logger() -> Demo {
@@ -336,48 +333,4 @@ mod long {
         say("namesake");
         assert_eq!(words(), ["namesake"]);
     }
-}
-
-#[test]
-fn scheduled_run_outlasts_a_call_and_keeps_its_own_masked_output() {
-    const HANDLER: &str = r#"
-import time
-
-def handle(body):
-    if body:
-        print("a caller")
-        return "hello"
-    print("key:", open("/var/openfaas/secrets/key").read())
-    time.sleep(11)
-    print("done")
-    return "watered"
-"#;
-    let demo = Demo::builder().nodes(1).start();
-    let client = demo.client();
-    change(
-        &client,
-        "POST",
-        "/system/secrets",
-        &json!({"name": "key", "value": "hunter-two"}),
-    );
-    let mut garden = python("garden", "openfaas-fn", HANDLER);
-    garden["secrets"] = json!(["key"]);
-    garden["annotations"] = json!({"schedule": "@every 2s"});
-    change(&client, "POST", "/system/functions", &garden);
-
-    let runs = demo.wait("the end of the first run", || {
-        _ = client.try_send("POST", "/function/garden", "call");
-        let runs = client
-            .get("/api/v1/functions/openfaas-fn/garden/scheduled-runs")
-            .json();
-        let runs = runs.as_array()?.clone();
-        runs.iter().any(|run| run["duration_ms"].is_u64()).then_some(runs)
-    });
-    let run = runs.iter().rfind(|run| run["duration_ms"].is_u64()).unwrap();
-    assert_eq!(run["result"], "succeeded", "{run}");
-    assert_eq!(
-        (&run["log"], &run["response"]),
-        (&json!("key: ***\ndone"), &json!("watered"))
-    );
-    assert!(runs.iter().any(|run| run["result"] == "skipped"), "{runs:?}");
 }

@@ -9,4 +9,5 @@ mod new_version;
 mod power_on;
 mod queue;
 mod released;
+mod schedules;
 mod show;
