@@ -22,7 +22,7 @@ use super::{
     origins,
 };
 use crate::{
-    functions::{Function, source::SourceVersion, versions::DeployedFiles},
+    functions::{Function, fallback::Stage, source::SourceVersion, versions::DeployedFiles},
     state::{State, command::Actor},
 };
 
@@ -96,8 +96,10 @@ impl Folder<'_> {
     ) -> Result<FolderPlan, Message> {
         let function = state.function(name);
         let deployed = function.and_then(|function| function.source.as_deref());
-        let empty = without_files(self.source);
-        let current = deployed.unwrap_or(&empty);
+        let serving = function.and_then(|function| self.before_image(function));
+        let (function, empty) = (serving.as_ref().or(function), without_files(self.source));
+        let current = function.and_then(|function| function.source.as_deref());
+        let current = current.unwrap_or(&empty);
         let comparison = Comparison::new(self, function, current);
         let report = comparison.report();
 
@@ -134,11 +136,21 @@ impl Folder<'_> {
         };
         changes.data.extend(uploads.clone());
         changes.data.extend(overflowing.clone());
-        admit(state, name, current, &changes)?;
+        if serving.is_some() {
+            let all = data.iter().map(|(path, file)| (path.clone(), Some(file.clone())));
+            changes.data = all.collect();
+        }
+        admit(state, name, deployed.unwrap_or(&empty), &changes)?;
         // The source code itself replaces the data files that have become text.
         changes.data.retain(|path, _| !source.files.contains_key(path));
         changes.source = None;
-        changes.origins = origins::uploaded(uploads);
+        if let Some(serving) = &serving {
+            changes.origins.clone_from(&serving.earlier_files.origins);
+            changes.origins.retain(|path, _| {
+                data.contains_key(path) || report.skipped.contains(path) || report.kept.contains(path)
+            });
+        }
+        changes.origins.extend(origins::uploaded(uploads));
 
         let replaced = report.changed.iter().chain(&report.removed);
         let replaced = replaced.filter(|path| comparison.is_only_copy(current, path));
@@ -166,6 +178,36 @@ impl Folder<'_> {
             texts,
             report: v1::FolderFiles { needed, ..report },
         })
+    }
+
+    /// Returns `function` with the source code that still serves, if its latest version is an image that has not started.
+    /// Such an update must not cost the function what its runs wrote.
+    fn before_image(&self, function: &Function) -> Option<Function> {
+        let fallback = function.fallback.as_ref()?;
+        if function.source.is_some() || fallback.stage == Stage::Serving {
+            return None;
+        }
+        let source = function.older_sources.get(&fallback.version)?;
+        let mut versions = function.earlier_versions();
+        versions.retain(|version| version.record.number >= fallback.shown_number());
+        let mut before = function.clone();
+        before.source = Some(Arc::clone(source));
+        let sent = versions.iter().flat_map(|version| &version.files.sent);
+        before.history.sent = sent.cloned().collect();
+        let local = all_files(self.source, self.data.clone());
+        for (path, file) in all_files(&source.source, source.data_files()) {
+            // The upload that a run superseded is no longer known, so the folder is assumed to still have it.
+            let upload = local.get(&path).cloned().unwrap_or_else(|| DataFile::of(&[]));
+            let is_written = versions.iter().any(|version| version.files.is_written(&path));
+            let origin = origins::Origin {
+                file: Some(file),
+                superseded: is_written.then_some(upload.sha256).into_iter().collect(),
+            };
+            Arc::make_mut(&mut before.earlier_files)
+                .origins
+                .insert(path, origin);
+        }
+        Some(before)
     }
 }
 

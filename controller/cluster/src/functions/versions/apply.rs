@@ -9,7 +9,7 @@ use crate::{
     Action,
     functions::{
         Function,
-        data::{FileChanges, check_folders, check_path, origins::Origins},
+        data::{FileChanges, check_folders, check_path},
         fallback::Stage,
         source::SourceVersion,
     },
@@ -51,7 +51,7 @@ impl Change<'_> {
             return Ok(());
         }
         let (mut changes, sent) = files.map(|files| (files.changes, files.sent)).unzip();
-        changes.take_if(|changes| {
+        let unchanged = changes.take_if(|changes| {
             changes.source = None;
             changes.is_empty() && changes.replaced.is_none()
         });
@@ -69,7 +69,7 @@ impl Change<'_> {
             // This cannot be refused, since no text changes.
             self.change_files(name, current, changes)?;
         } else if self.has_planned_files {
-            self.update_origins(name, Origins::new());
+            self.update_origins(name, unchanged.map_or_default(|changes| changes.origins));
         }
         let Some(function) = self.state.functions.get_mut(name) else {
             return Ok(());

@@ -271,6 +271,31 @@ fn only_contents_that_the_function_has_need_not_be_sent() {
 }
 
 #[test]
+fn image_that_never_started_does_not_cost_the_files_that_runs_wrote() {
+    for paths in [["book.txt", "seed.txt"], ["book.txt", "seed data"]] {
+        let (mut site, [book, seed]) = (site(), paths);
+        site.up(&[(seed, "seed"), ("old file", "sent")]);
+        site.run(book, Some("Ada"));
+        site.run(seed, Some("grown"));
+        let image = FunctionAction::PutFunction {
+            spec: spec(r#"site,"image":"missing""#),
+            expect: Expect::Any,
+        };
+        site.commit(image, Extras::default());
+        // The second deployment shows that the files still count as written.
+        for _ in 0..2 {
+            let files = site.up(&[(seed, "seed")]).files;
+            assert_eq!([list(&files.kept), list(&files.skipped)], paths);
+            assert_eq!(
+                paths.map(|path| site.has(path)),
+                ["Ada", "grown"].map(|text| Some(file(text)))
+            );
+            assert_eq!(site.has("old file"), None);
+        }
+    }
+}
+
+#[test]
 fn limits_apply_to_the_result() {
     let mut site = site();
     site.up(&[("old film", "6000")]);
