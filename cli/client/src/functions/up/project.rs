@@ -83,8 +83,10 @@ fn stack_id(folder: &Path, file: Option<&str>) -> String {
     hex(&Sha256::digest(format!("{place}\n{}", file.unwrap_or_default()))[..16])
 }
 
-/// Returns `OWNER/NAME` from a repository's address, which is the same for HTTPS and SSH.
+/// Returns `OWNER/NAME` from a repository's address, which is the same for HTTPS and SSH. It never includes
+/// credentials, since even a hash of a password could be used to guess it.
 fn repository_name(address: &str) -> Option<String> {
+    let address = address.rsplit('@').next()?.split('?').next()?;
     let address = address.trim().trim_end_matches('/').trim_end_matches(".git");
     let mut parts = address.rsplit(['/', ':', '\\']);
     let (name, owner) = (parts.next()?, parts.next()?);
@@ -148,6 +150,17 @@ mod tests {
         let folder = root.path().join("ada");
         assert_eq!(stack_id(&folder, Some("stack.yml")), ada);
         assert_ne!(stack_id(&folder, Some("tools.yaml")), ada);
+    }
+
+    #[test]
+    fn credentials_are_no_part_of_a_repository_name() {
+        for address in [
+            "https://ada:secret@example.org/shop.git",
+            "https://example.org/shop.git?token=secret",
+            "git@example.org:shop",
+        ] {
+            assert_eq!(repository_name(address).as_deref(), Some("example.org/shop"));
+        }
     }
 
     #[test]
