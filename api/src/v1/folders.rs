@@ -93,6 +93,8 @@ pub struct ReplacedVersion {
     pub by: String,
     /// Whether it was made in the portal or through another route, after the last deployment of a folder.
     pub is_edit: bool,
+    /// Whether that edit was a rollback.
+    pub is_rollback: bool,
 }
 
 /// Body of POST `/api/v1/folders/check`.

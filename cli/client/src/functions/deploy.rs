@@ -152,9 +152,14 @@ pub(crate) async fn in_order(
             Ok(()) => deployed.push(name),
             Err(failure) if failure.exit == Exit::BrokenPipe => return Err(failure),
             Err(failure) => {
-                let prefix = format!("{name}: ");
-                let reason = failure.message.strip_prefix(&prefix).unwrap_or(&failure.message);
-                out.note(format!("{prefix}{reason}"));
+                let rest = failure.message.strip_prefix(name);
+                let is_named = rest.is_some_and(|rest| rest.starts_with([':', ' ', '.']));
+                let prefix = if is_named {
+                    String::new()
+                } else {
+                    format!("{name}: ")
+                };
+                out.note(prefix + &failure.message);
                 failed.push(name);
                 exit = failure.exit;
             }

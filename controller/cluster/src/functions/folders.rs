@@ -66,6 +66,7 @@ fn replaced_version(
         number: before.number(),
         by: by?.to_string(),
         is_edit,
+        is_rollback: is_edit && matches!(history.origin, Origin::Rollback(_)),
     })
 }
 

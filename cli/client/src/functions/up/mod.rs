@@ -128,7 +128,7 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
             session.preview(plan, report).await?;
         }
         session.report_unlisted().await;
-        return out.line("This was a dry run, so nothing was deployed.");
+        return out.line("This was a dry run, so nothing was deployed, and no code was tried.");
     }
     for plan in &plans {
         session.build(plan).await?;
@@ -150,10 +150,8 @@ fn enter_project(path: &Path) -> Result<Option<String>, Failure> {
         (path, None)
     };
     let file = file.map(|name| name.to_string_lossy().into_owned());
-    if file
-        .as_ref()
-        .is_some_and(|name| !name.ends_with(".yaml") && !name.ends_with(".yml"))
-    {
+    let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+    if file.is_some() && extension != "yaml" && extension != "yml" {
         return Err(Failure::usage(format!(
             "{shown} is not a stack file: specify the folder that contains it"
         )));

@@ -61,8 +61,10 @@ pub(super) fn print(plan: &Plan, report: &FolderReport, is_dry_run: bool, out: &
     }
     if let Some(replaced) = &report.replaces {
         let (by, number) = (table::plain(&replaced.by), replaced.number);
-        let what = if replaced.is_edit {
-            format!("an edit that {by} made in the portal or through the API")
+        let what = if replaced.is_rollback {
+            format!("a rollback that {by} made")
+        } else if replaced.is_edit {
+            format!("an edit that {by} made outside this folder")
         } else {
             format!("what {by} deployed")
         };

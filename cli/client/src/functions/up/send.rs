@@ -172,8 +172,9 @@ impl Session<'_> {
             } else {
                 String::new()
             };
+            let them = if names.len() == 1 { "it" } else { "them" };
             self.out.note(format!(
-                "Still deployed, but no longer in the stack file: {}.\n  To remove them, run `bramble remove {}{gateway}`.",
+                "Still deployed, but no longer in the stack file: {}.\n  To remove {them}, run `bramble remove {}{gateway}`.",
                 names.join(", "),
                 names.join(" ")
             ));

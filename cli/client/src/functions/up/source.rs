@@ -15,7 +15,7 @@ use api::{
 use serde_json::Value;
 
 use super::folder::Files;
-use crate::project_file::ProjectFile;
+use crate::{output::human, project_file::ProjectFile};
 
 /// The contents of data files, by path.
 pub(super) type Data = BTreeMap<String, Vec<u8>>;
@@ -59,7 +59,7 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
             data.insert(name, bytes);
         }
     }
-    check_data_size(data.len(), data.values().map(|bytes| bytes.len() as u64).sum())?;
+    check_size(&data)?;
     // A function with data files may also rely on files that work only in an image.
     if !data.is_empty()
         && packages(files).is_none()
@@ -79,6 +79,21 @@ pub(super) fn collect(runtime: Runtime, files: &Files) -> Result<(Source, Data),
     }
     source.check().map_err(|error| error.to_string())?;
     Ok((source, data))
+}
+
+/// Checks the limits for data files. The error says how much there is, and names the largest file.
+fn check_size(data: &Data) -> Result<(), Message> {
+    let total = data.values().map(|bytes| bytes.len() as u64).sum();
+    check_data_size(data.len(), total).map_err(|limit| {
+        let largest = data.iter().max_by_key(|(_, bytes)| bytes.len());
+        let found = format!(
+            "it has too much data (files: {}, total: {}, largest: {})",
+            data.len(),
+            human::bytes(total),
+            largest.map_or("", |(name, _)| name.as_str())
+        );
+        Message::join("; ", [found.into(), limit])
+    })
 }
 
 /// Adds a file to `source`, unless that would make `source` invalid. Returns whether the file was added.
@@ -239,7 +254,7 @@ mod tests {
             .flat_map(u16::to_le_bytes)
             .collect();
         let rows: [(&str, &[u8], &str); 6] = [
-            ("list.txt", &long, "a total of 8 MiB"),
+            ("list.txt", &long, "largest: list.txt); a function"),
             ("a\\b.txt", b"x", "invalid file name"),
             (
                 "requirements.txt",
