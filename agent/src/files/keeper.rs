@@ -207,7 +207,7 @@ async fn deliver_now<F: Future<Output = Reply>>(
         match timeout(CALL_TIMEOUT, attempt()).await {
             Ok(Reply::Result(StatusCode::OK, kept)) => return Ok(kept.version),
             Ok(Reply::Result(_, kept)) => {
-                break kept.problem.map(|problem| problem.message()).unwrap_or_default();
+                break kept.problem.map(|problem| problem.text).unwrap_or_default();
             }
             Ok(Reply::Unknown) => {
                 break message!(

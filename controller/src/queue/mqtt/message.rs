@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 
 use super::packets::{MAX_PACKET_BYTES, Version};
-use crate::queue::{http::MAX_BODY_BYTES, schedules};
+use crate::queue::{http::MAX_BODY_BYTES, triggers::event_headers};
 
 /// The maximum number of user properties that become headers. Functions reject requests with too many headers.
 const MAX_PROPERTIES: usize = 64;
@@ -92,7 +92,7 @@ impl Message {
 
     /// Returns the headers for the call. User properties get a prefix, so that a sender cannot forge other headers.
     pub(super) fn headers(&self) -> HeaderMap {
-        let mut headers = schedules::event_headers("mqtt-connector", &self.topic);
+        let mut headers = event_headers("mqtt-connector", &self.topic);
         if let Some(kind) = &self.content_type
             && let Ok(kind) = HeaderValue::from_bytes(kind.as_bytes())
         {
