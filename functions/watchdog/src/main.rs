@@ -34,6 +34,7 @@ mod console;
 mod deadline;
 mod duration;
 mod limit;
+mod link;
 mod lock;
 mod log;
 mod log_budget;

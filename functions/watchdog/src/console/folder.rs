@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-use super::link::Link;
+use crate::link::Link;
 
 /// Returns the temporary folder of a console run, given the pid of the run's supervisor.
 pub(super) fn home(supervisor: u32) -> PathBuf {

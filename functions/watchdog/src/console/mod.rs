@@ -9,7 +9,6 @@
 
 mod folder;
 mod keyboard;
-mod link;
 mod program;
 mod supervisor;
 

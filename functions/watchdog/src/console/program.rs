@@ -12,7 +12,7 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 use rustix::pty;
 use rustix::termios::{self, InputModes, OptionalActions, Winsize};
 
-use super::link::{ERRORS, OUTPUT};
+use crate::link::{ERRORS, OUTPUT};
 
 /// The nice value of a console program, which gives it less CPU priority than calls to this replica. The node ensures
 /// that calls to other replicas also take priority.

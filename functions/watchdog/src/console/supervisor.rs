@@ -16,9 +16,9 @@ use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 
 use super::folder::{self, WorkingFolder};
 use super::keyboard::{self, Mode};
-use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use super::program::{self, Streams};
 use crate::config::MEMORY_LIMIT;
+use crate::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use crate::scratch::Scratch;
 use crate::usage::{self, Sample, Spent};
 

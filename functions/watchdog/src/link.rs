@@ -5,28 +5,28 @@ use std::os::unix::net::UnixStream;
 
 use parking_lot::Mutex;
 
-pub(super) const INPUT: u8 = 0;
-pub(super) const OUTPUT: u8 = 1;
-pub(super) const ERRORS: u8 = 2;
-pub(super) const INPUT_END: u8 = 3;
-pub(super) const EVENT: u8 = 7;
+pub(crate) const INPUT: u8 = 0;
+pub(crate) const OUTPUT: u8 = 1;
+pub(crate) const ERRORS: u8 = 2;
+pub(crate) const INPUT_END: u8 = 3;
+pub(crate) const EVENT: u8 = 7;
 /// A control frame, which holds a command, a space and an argument. `agent::runs::session` lists the commands.
-pub(super) const CONTROL: u8 = 9;
+pub(crate) const CONTROL: u8 = 9;
 
-pub(super) const MAX_PAYLOAD: u32 = 256 << 10;
+pub(crate) const MAX_PAYLOAD: u32 = 256 << 10;
 
-pub(super) struct Link {
+pub(crate) struct Link {
     stream: UnixStream,
     sending: Mutex<()>,
 }
 
 impl Link {
-    pub(super) fn new(stream: UnixStream) -> Self {
+    pub(crate) fn new(stream: UnixStream) -> Self {
         let sending = Mutex::default();
         Self { stream, sending }
     }
 
-    pub(super) fn receive(&self) -> io::Result<(u8, Vec<u8>)> {
+    pub(crate) fn receive(&self) -> io::Result<(u8, Vec<u8>)> {
         let mut header = [0; 5];
         (&self.stream).read_exact(&mut header)?;
         let [kind, length @ ..] = header;
@@ -39,14 +39,14 @@ impl Link {
         Ok((kind, payload))
     }
 
-    pub(super) fn send(&self, kind: u8, payload: &[u8]) -> io::Result<()> {
+    pub(crate) fn send(&self, kind: u8, payload: &[u8]) -> io::Result<()> {
         let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         let frame = [&[kind][..], &length.to_be_bytes(), payload].concat();
         let _sending = self.sending.lock();
         (&self.stream).write_all(&frame)
     }
 
-    pub(super) fn control(&self, command: &str, argument: impl AsRef<[u8]>) -> io::Result<()> {
+    pub(crate) fn control(&self, command: &str, argument: impl AsRef<[u8]>) -> io::Result<()> {
         self.send(CONTROL, &[command.as_bytes(), b" ", argument.as_ref()].concat())
     }
 }
