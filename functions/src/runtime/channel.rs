@@ -4,6 +4,8 @@
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::process;
 
 use parking_lot::Mutex;
@@ -25,6 +27,8 @@ const FREE: u32 = 0;
 const RESPONSE: u32 = 1;
 /// A call has started (`+`) or ended (`-`) a job.
 const JOB: u32 = 2;
+/// The path of a call's working folder, which now belongs to the watchdog.
+const FILES: u32 = 3;
 
 /// A message from the watchdog.
 #[derive(Debug)]
@@ -134,6 +138,11 @@ impl Outbox {
     /// Pauses or resumes the time limit of a call that waits for a job.
     pub(super) fn announce_job(&self, call: u32, is_start: bool) {
         self.send(JOB, call, "", if is_start { b"+" } else { b"-" });
+    }
+
+    /// Gives the watchdog the folder in which a call has written. This must precede the call's response.
+    pub(super) fn report_files(&self, call: u32, folder: &Path) {
+        self.send(FILES, call, "", folder.as_os_str().as_bytes());
     }
 
     fn send(&self, kind: u32, call: u32, head: &str, body: &[u8]) {

@@ -167,7 +167,7 @@ fn start<'js>(
     } else {
         "./calls.js"
     };
-    let host = host::object(ctx, kind == Some("script"), move |finished| {
+    let (host, overlay) = host::object(ctx, kind == Some("script"), move |finished| {
         _ = events.send(Event::Finished(finished))
     })?;
     let is_isolated = isolated.is_some();
@@ -181,6 +181,9 @@ fn start<'js>(
         Func::from(move |call: u32, is_start: bool| jobs.announce_job(call, is_start)),
     )?;
     let respond = move |call: u32, head: String, body: Content| {
+        if let Some(folder) = overlay.close() {
+            folder.hand_over(&outbox, call);
+        }
         outbox.respond(call, &head, &body.0);
         interrupt.is_finished.store(is_isolated, Relaxed);
     };

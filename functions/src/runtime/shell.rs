@@ -124,7 +124,7 @@ pub(super) fn run() -> Result<u8, Failure> {
                 calls.state().open.insert(call, (log.clone(), output.clone()));
                 let shared = calls.clone();
                 let spawned = small_thread()
-                    .spawn(move || shared.finish(call, run_script(&frame, &shared.folders, &log, &output)));
+                    .spawn(move || shared.finish(call, run_script(&frame, &shared, &log, &output)));
                 if let Err(error) = spawned {
                     calls.finish(call, Err(error));
                 }
@@ -174,7 +174,7 @@ fn unknown_template() -> Option<Response> {
 }
 
 /// Runs the script for one call and builds its response.
-fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> io::Result<Response> {
+fn run_script(frame: &Frame, calls: &Calls, log: &Log, mut output: &Output) -> io::Result<Response> {
     if let Some(response) = unknown_template() {
         return Ok(response);
     }
@@ -183,7 +183,7 @@ fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) 
         log.relay(BASH_NOTICE.as_bytes(), |_| ());
     }
     let mut command = shell();
-    let folder = writes::may_write(&script).then(|| folders.lend());
+    let folder = writes::may_write(&script).then(|| calls.folders.lend());
     match &folder {
         Some(Ok(folder)) => _ = command.current_dir(folder.path()),
         // Only log the problem, because this call may not need to write any files.
@@ -205,8 +205,11 @@ fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) 
     let (Some(mut stdin), Some(stdout), Some(stderr)) = streams else {
         return Err(io::ErrorKind::BrokenPipe.into());
     };
-    let mut error = String::new();
+    let (mut error, mut refused_write) = (String::new(), None);
     let note_error = |line: &str| {
+        if line.contains("Read-only file system") {
+            refused_write = Some(line.to_owned());
+        }
         if !explain::is_bash_condition(&error) {
             line.clone_into(&mut error);
         }
@@ -222,7 +225,14 @@ fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) 
     }
     let status = child.wait()?;
     if let Some(Ok(folder)) = folder {
-        folders.take_back(folder, &script);
+        // A script that was killed may have been in the middle of a file.
+        let is_killed = status.code().is_none();
+        if let Some(changed) = calls.folders.take_back(folder, &script)?.filter(|_| !is_killed) {
+            changed.hand_over(&calls.outbox, frame.call);
+        }
+    } else if let Some(error) = refused_write {
+        // A shell continues after a failed write, and its script may then report success.
+        return Ok(explain::failure(500, None, "read-only", &[("error", &error)]));
     }
     // A script that hit the output limit was killed by the closed pipe, so ignore its exit status.
     if read? == MAX_OUTPUT_BYTES || status.success() && !explain::is_bash_condition(&error) {

@@ -126,19 +126,37 @@ pub type StoredValues = Arc<Mutex<BTreeMap<String, String>>>;
 
 /// Starts a mock of the gateway's key-value store, and returns its URL and contents. Requests for the key `full` fail
 /// with 429 and a message.
-pub fn store() -> (String, StoredValues) {
+///
+/// `keep_files` gets the frames with which a watchdog saves a call's files, and returns the new version or a refusal. The
+/// key `saves` then has a line for each request, with its target.
+pub fn store(
+    keep_files: impl Fn(&[u8]) -> Result<u64, String> + Send + Sync + 'static,
+) -> (String, StoredValues) {
+    let keep_files = Arc::new(keep_files);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/kv", listener.local_addr().unwrap());
     let stored = StoredValues::default();
     let content = stored.clone();
     thread::spawn(move || {
         for stream in listener.incoming() {
-            let content = content.clone();
+            let (content, keep_files) = (content.clone(), keep_files.clone());
             thread::spawn(move || {
                 let mut stream = BufReader::new(stream.unwrap());
                 let Some((head, body)) = read_request(&mut stream) else {
                     return;
                 };
+                if let Some(target) = head
+                    .split(' ')
+                    .nth(1)
+                    .filter(|target| target.starts_with("/system/files"))
+                {
+                    let mut content = content.lock();
+                    *content.entry("saves".to_owned()).or_default() += &format!("{target}\n");
+                    _ = stream
+                        .get_mut()
+                        .write_all(files_response(keep_files(&body)).as_bytes());
+                    return;
+                }
                 if let Some(response) = helper_response(&mut content.lock(), &head, &body) {
                     _ = stream.get_mut().write_all(&response);
                     return;
@@ -154,6 +172,16 @@ pub fn store() -> (String, StoredValues) {
         }
     });
     (address, stored)
+}
+
+/// Responds like a node to a watchdog that saves a call's files.
+pub fn files_response(result: Result<u64, String>) -> String {
+    match result {
+        Ok(version) => format!("HTTP/1.0 200 OK\r\nX-Bramble-Files-Version: {version}\r\n\r\n"),
+        Err(reason) => {
+            format!("HTTP/1.0 409 Conflict\r\nX-Bramble-I18n: {{\"id\":\"files.mock\"}}\r\n\r\n{reason}\n")
+        }
+    }
 }
 
 /// Responds like a node to `bramble.call` and `bramble.publish`. A published message is stored under its topic.

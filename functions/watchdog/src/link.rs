@@ -1,4 +1,4 @@
-//! The supervisor's connection to the node, which carries the frames of `api::streams`.
+//! The frames of `api::streams`, and the connection over which a console's supervisor exchanges them with the node.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -14,6 +14,20 @@ pub(crate) const EVENT: u8 = 7;
 pub(crate) const CONTROL: u8 = 9;
 
 pub(crate) const MAX_PAYLOAD: u32 = 256 << 10;
+
+/// Appends a frame to `output`. Its payload consists of `parts`.
+fn encode(output: &mut Vec<u8>, kind: u8, parts: &[&[u8]]) -> io::Result<()> {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    output.push(kind);
+    output.extend(u32::try_from(length).map_err(io::Error::other)?.to_be_bytes());
+    parts.iter().for_each(|part| output.extend_from_slice(part));
+    Ok(())
+}
+
+/// Appends a control frame to `output`.
+pub(crate) fn encode_control(output: &mut Vec<u8>, command: &str, argument: &[u8]) -> io::Result<()> {
+    encode(output, CONTROL, &[command.as_bytes(), b" ", argument])
+}
 
 pub(crate) struct Link {
     stream: UnixStream,
@@ -40,8 +54,8 @@ impl Link {
     }
 
     pub(crate) fn send(&self, kind: u8, payload: &[u8]) -> io::Result<()> {
-        let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
-        let frame = [&[kind][..], &length.to_be_bytes(), payload].concat();
+        let mut frame = Vec::new();
+        encode(&mut frame, kind, &[payload])?;
         let _sending = self.sending.lock();
         (&self.stream).write_all(&frame)
     }

@@ -27,6 +27,7 @@
 )]
 
 mod cgi;
+mod changes;
 mod children;
 mod command;
 mod config;

@@ -9,6 +9,7 @@ mod terminal;
 mod zones;
 
 use std::io::{self, Write};
+use std::rc::Rc;
 use std::{env, process};
 
 use base64::Engine;
@@ -47,14 +48,14 @@ impl<'js> IntoJs<'js> for Content {
 }
 
 /// Creates the JavaScript `host` object. `report` is called for each finished timer or request, and must pass it on to
-/// `settle` in node/pending.js.
+/// `settle` in node/pending.js. Also returns the overlay through which the code writes its files.
 ///
 /// Timers and requests need a local Tokio runtime.
 pub(super) fn object<'js>(
     ctx: &Ctx<'js>,
     has_working_folder: bool,
     report: impl Fn(Finished) + 'static,
-) -> Result<Object<'js>, Error> {
+) -> Result<(Object<'js>, Rc<Overlay>), Error> {
     let host = Object::new(ctx.clone())?;
     let variables = env::vars_os().map(|(name, value)| {
         let pair = [name, value].map(|text| text.to_string_lossy().into_owned());
@@ -78,10 +79,11 @@ pub(super) fn object<'js>(
         terminal::add_to(&host, tasks.clone(), console)?;
     }
     network::add_to(&host, tasks)?;
-    files::add_to(&host, Overlay::new(has_working_folder.then_some(folder)))?;
+    let overlay = Rc::new(Overlay::new(has_working_folder.then_some(folder)));
+    files::add_to(&host, &overlay)?;
     crypto::add_to(&host)?;
     zones::add_to(&host)?;
-    Ok(host)
+    Ok((host, overlay))
 }
 
 fn write(content: Content, is_error: bool) {

@@ -2,6 +2,7 @@
 //! reused, so calls that only read need no new copy.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -10,13 +11,15 @@ use std::{fs, io, thread};
 use parking_lot::Mutex;
 
 use super::small_thread;
-use crate::runtime::working_folder::{WorkingFolder, report_discarded};
+use crate::runtime::working_folder::{WorkingFolder, is_in_use};
 
 /// The limit on the total size of spare working folders, which count against the replica's memory.
 const SPARE_BYTES: u64 = 4 << 20;
 
-/// The mode, size and modification time of everything in a folder.
-type Listing = BTreeMap<PathBuf, (u32, u64, SystemTime)>;
+const TOO_LATE: &str = "A background command changed files after its call had ended, so those changes are lost. End the script with `wait`, or use /tmp or the key-value store.\n";
+
+/// The mode, size, inode and modification time of everything in a folder.
+type Listing = BTreeMap<PathBuf, (u32, u64, u64, SystemTime)>;
 
 #[derive(Default)]
 pub(super) struct Folders {
@@ -41,24 +44,32 @@ impl Folders {
         Ok(Folder { copy, original })
     }
 
-    /// Keeps a working folder for reuse after a call, or deletes it. If `script` left background commands running
-    /// there, the folder is deleted once they have exited.
-    pub(super) fn take_back(&self, folder: Folder, script: &str) {
-        if script.replace("&&", "").replace(">&", "").contains('&') && folder.is_in_use() {
+    /// Returns a working folder that a call may have changed, and keeps any other for reuse. If `script` left background
+    /// commands running there, the result is a copy, and the folder is deleted once they have exited.
+    pub(super) fn take_back(&self, mut folder: Folder, script: &str) -> io::Result<Option<WorkingFolder>> {
+        if script.replace("&&", "").replace(">&", "").contains('&') && is_in_use(folder.path()) {
+            let listing = list(folder.path())?;
+            let changed = (listing != folder.original).then(|| WorkingFolder::copy_of(folder.path()));
+            folder.original = listing;
             _ = small_thread().spawn(move || {
-                while folder.is_in_use() {
+                while is_in_use(folder.path()) {
                     thread::sleep(Duration::from_secs(1));
                 }
+                if !folder.is_unchanged() {
+                    _ = io::stderr().write_all(TOO_LATE.as_bytes());
+                }
             });
-        } else if folder.is_unchanged() {
-            let size: u64 = folder.original.values().map(|(_, size, _)| size).sum();
-            let mut spare = self.spare.lock();
-            if size * (spare.len() as u64) < SPARE_BYTES {
-                spare.push(folder);
-            }
-        } else {
-            report_discarded();
+            return changed.transpose();
         }
+        if !folder.is_unchanged() {
+            return Ok(Some(folder.copy));
+        }
+        let size: u64 = folder.original.values().map(|(_, size, ..)| size).sum();
+        let mut spare = self.spare.lock();
+        if size * (spare.len() as u64) < SPARE_BYTES {
+            spare.push(folder);
+        }
+        Ok(None)
     }
 }
 
@@ -69,13 +80,6 @@ impl Folder {
 
     fn is_unchanged(&self) -> bool {
         list(self.path()).is_ok_and(|listing| listing == self.original)
-    }
-
-    fn is_in_use(&self) -> bool {
-        let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-        processes
-            .filter_map(|process| fs::read_link(process.path().join("cwd")).ok())
-            .any(|directory| directory.starts_with(self.path()))
     }
 }
 
@@ -88,7 +92,15 @@ fn list(folder: &Path) -> io::Result<Listing> {
                 paths.push(entry?.path());
             }
         }
-        listing.insert(path, (metadata.mode(), metadata.len(), metadata.modified()?));
+        listing.insert(
+            path,
+            (
+                metadata.mode(),
+                metadata.len(),
+                metadata.ino(),
+                metadata.modified()?,
+            ),
+        );
     }
     Ok(listing)
 }

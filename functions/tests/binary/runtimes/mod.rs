@@ -6,6 +6,7 @@ mod handlers;
 mod helpers;
 mod interactive;
 mod javascript;
+mod kept_files;
 mod kit;
 mod limits;
 mod mistakes;
@@ -47,7 +48,8 @@ impl UserFunction {
     fn start_with(runtime: &str, timeout: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         save(&folder, 1, files);
-        let (address, stored) = servers::store();
+        let home = folder.path().to_owned();
+        let (address, stored) = servers::store(move |frames| kept_files::keep(&home, frames));
         let programs = Programs::find();
         // A test can prefix the `fprocess` command with `logged` to send the function's output to a file.
         programs.put_script("logged", r#"exec "$@" >>"$TMPDIR/log" 2>&1"#);

@@ -53,26 +53,15 @@ fn count_copies(function: &UserFunction) -> Option<usize> {
 }
 
 #[test]
-fn files_written_by_a_call_are_private_and_discarded() {
+fn files_of_a_call_are_private_until_it_has_ended() {
     for function in &[start("javascript", JAVASCRIPT), start("shell", SHELL)] {
         std::thread::scope(|scope| {
-            for name in ["Ada", "Bob"] {
-                scope.spawn(move || {
-                    assert_eq!(
-                        function.running.post("", name.as_bytes()).text(),
-                        format!("names:{name}")
-                    )
-                });
-                function.wait_for_key(name);
-            }
-            assert_eq!(count_copies(function), Some(2));
+            scope.spawn(|| assert_eq!(function.running.post("", b"Ada").text(), "names:Ada"));
+            function.wait_for_key("Ada");
+            assert_eq!(function.running.get("").text(), "names:");
             function.store_value("go", "1");
         });
-        wait::until("the copies to be deleted", || count_copies(function) == Some(0));
-        wait::until("the note", || {
-            function.log().matches("only console runs keep").count() == 1
-        });
-        assert_eq!(function.running.get("").text(), "names:");
+        assert_eq!(function.running.get("").text(), "names:Ada");
     }
 }
 
@@ -104,11 +93,24 @@ fn shell_reuses_an_unchanged_working_folder_until_the_runtime_exits() {
 
 #[test]
 fn working_folder_is_kept_until_background_commands_exit() {
-    let script = r#"echo later > key
+    let script = r#"[ -e key ] && exit 0
+echo later > key
 (until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; kv set $(cat key) 1) >/dev/null 2>&1 &"#;
     let function = start("shell", script);
     assert_eq!(function.running.get("").status, 200);
+    assert!(function.folder.path().join("2/key").exists());
+    // The next runtime must spare the command and its folder.
+    assert_eq!(function.running.get("").status, 200);
     function.store_value("go", "1");
     function.wait_for_key("later");
+}
+
+#[test]
+fn background_command_that_writes_too_late_is_logged() {
+    let script = r#"(until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; echo > late) >/dev/null 2>&1 &"#;
+    let function = start("shell", script);
+    assert_eq!(function.running.get("").status, 200);
+    function.store_value("go", "1");
+    wait::until("the note", || function.log().contains("after its call had ended"));
     wait::until("the copy to be deleted", || count_copies(&function) == Some(0));
 }

@@ -3,66 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::ffi::OsStr;
-use std::fs::{self, File, FileType, Permissions};
+use std::fs::{self, File, Permissions};
 use std::hash::{DefaultHasher, Hasher};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags};
-
+use crate::changes::{Changes, Original, read_chunks, remove, unlock, walk};
 use crate::link::Link;
 
 /// Returns the temporary folder of a console run, given the pid of the run's supervisor.
 pub(super) fn home(supervisor: u32) -> PathBuf {
     env::temp_dir().join(format!(".bramble/runs/{supervisor}"))
-}
-
-/// Removes a folder, even if a program has made parts of it read-only.
-pub(super) fn remove(folder: &Path) {
-    if fs::remove_dir_all(folder).is_err() {
-        _ = walk(folder, |path, kind| {
-            if kind.is_dir() {
-                fs::set_permissions(folder.join(path), Permissions::from_mode(0o700))?;
-            }
-            Ok(())
-        });
-        _ = fs::remove_dir_all(folder);
-    }
-}
-
-/// Visits everything below `root` by its relative path, folders before their contents. Links are not followed.
-fn walk(root: &Path, mut visit: impl FnMut(&Path, FileType) -> io::Result<()>) -> io::Result<()> {
-    if !fs::symlink_metadata(root)?.is_dir() {
-        return Err(io::ErrorKind::NotADirectory.into());
-    }
-    let mut folders = vec![PathBuf::new()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(root.join(&folder))? {
-            let entry = entry?;
-            let (path, kind) = (folder.join(entry.file_name()), entry.file_type()?);
-            visit(&path, kind)?;
-            if kind.is_dir() {
-                folders.push(path);
-            }
-        }
-    }
-    Ok(())
-}
-
-fn read_chunks(path: &Path, mut on_chunk: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let (mut file, mut buffer) = (
-        File::from(rustix::fs::open(path, flags, Mode::empty())?),
-        vec![0; 64 << 10],
-    );
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(()),
-            count => on_chunk(&buffer[..count])?,
-        }
-    }
 }
 
 fn hash(path: &Path) -> io::Result<u64> {
@@ -147,64 +100,24 @@ impl WorkingFolder {
         }
     }
 
-    /// Sends the files that were created, changed or deleted. A database and its journals are sent together, even if
-    /// only one of them has changed. Small files come first, because the node stops reading at its size limit.
-    pub(super) fn send_changes(mut self, link: &Link) -> io::Result<()> {
-        let is_internal = |name: &Path| name == ".packages" || name.iter().any(|part| part == "__pycache__");
-        let mut groups = BTreeMap::<Vec<u8>, Group>::new();
-        walk(&self.path, |name, kind| {
-            let path = self.path.join(name);
-            if kind.is_dir() || kind.is_file() {
-                // The program may have made it unreadable.
-                _ = fs::set_permissions(&path, Permissions::from_mode(0o700));
-            }
-            // The Python runtime adds this link for code that uses OpenFaaS's paths.
-            if kind.is_dir() || is_internal(name) || (kind.is_symlink() && name == "function") {
-                return Ok(());
-            }
-            let original = self.original.remove(name);
-            if !kind.is_file() {
-                return link.control("skipped", name.as_os_str().as_bytes());
-            }
-            let size = fs::symlink_metadata(&path)?.len();
-            let group = groups.entry(database_of(name)).or_default();
-            group.is_changed |= match original {
-                Some((old_size, sum)) => old_size != size || sum != hash(&path)?,
-                None => true,
-            };
-            group.size = group.size.saturating_add(size);
-            group.names.insert(name.to_owned());
-            Ok(())
-        })?;
-        self.original.retain(|name, _| !is_internal(name));
-        for deleted in self.original.keys() {
-            groups.entry(database_of(deleted)).or_default().is_changed = true;
-        }
-        let mut changed: Vec<_> = groups.values().filter(|group| group.is_changed).collect();
-        changed.sort_by_key(|group| group.size);
-        for name in changed.iter().flat_map(|group| &group.names) {
-            link.control("file", name.as_os_str().as_bytes())?;
-            read_chunks(&self.path.join(name), |chunk| link.control("data", chunk))?;
-        }
-        let mut deleted = self.original.keys();
-        deleted.try_for_each(|name| link.control("deleted", name.as_os_str().as_bytes()))
+    /// Sends the files that were created, changed or deleted.
+    pub(super) fn send_changes(&self, link: &Link) -> io::Result<()> {
+        unlock(&self.path);
+        Changes::find(&self.path, self, usize::MAX)?.send(|command, argument| link.control(command, argument))
     }
 }
 
-/// A file, together with its journals if it is a database.
-#[derive(Default)]
-struct Group {
-    names: BTreeSet<PathBuf>,
-    size: u64,
-    is_changed: bool,
-}
+impl Original for WorkingFolder {
+    fn names(&self) -> io::Result<BTreeSet<PathBuf>> {
+        Ok(self.original.keys().cloned().collect())
+    }
 
-/// Removes the ending of an SQLite journal from a name, like `api::functions::source::database_of`.
-fn database_of(name: &Path) -> Vec<u8> {
-    let name = name.as_os_str().as_bytes();
-    let mut endings = ["-journal", "-shm", "-wal"].into_iter();
-    let database = endings.find_map(|ending| name.strip_suffix(ending.as_bytes()));
-    database.unwrap_or(name).to_vec()
+    fn is_same(&self, name: &Path, copy: &Path) -> io::Result<bool> {
+        let Some(&(size, sum)) = self.original.get(name) else {
+            return Ok(false);
+        };
+        Ok(size == fs::symlink_metadata(copy)?.len() && sum == hash(copy)?)
+    }
 }
 
 #[cfg(test)]

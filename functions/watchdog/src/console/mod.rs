@@ -30,6 +30,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::program::exec_program;
 pub(crate) use self::supervisor::supervise;
+use crate::changes;
 use crate::children::Children;
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, METRICS_PORT, Mode, PRIVATE_TMP};
 use crate::log::log;
@@ -107,7 +108,7 @@ impl Console {
             group.detach();
         }
         // Remove the run's folder, in case the supervisor was killed before it could clean up.
-        folder::remove(&folder::home(child.id()));
+        changes::remove(&folder::home(child.id()));
         Ok(())
     }
 }

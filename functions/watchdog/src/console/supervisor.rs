@@ -17,6 +17,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 use super::folder::{self, WorkingFolder};
 use super::keyboard::{self, Mode};
 use super::program::{self, Streams};
+use crate::changes;
 use crate::config::MEMORY_LIMIT;
 use crate::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use crate::scratch::Scratch;
@@ -61,7 +62,7 @@ pub(crate) fn supervise(mut arguments: impl Iterator<Item = String>) -> io::Resu
     });
     let (source, home) = (arguments.next().unwrap_or_default(), folder::home(process::id()));
     let result = supervisor.run(source.as_ref(), &home, arguments);
-    folder::remove(&home);
+    changes::remove(&home);
     match result {
         Ok(version) => supervisor.link.control("done", version.to_string())?,
         Err(error) => supervisor.link.control("failed", error.to_string())?,

@@ -1,6 +1,7 @@
 //! Tests that run twice: with functions in Docker containers, and with functions as processes.
 
 mod busy;
+mod call_files;
 mod call_limits;
 mod callbacks;
 mod checks;

@@ -237,13 +237,13 @@ mod long {
     #[test]
     fn script_leaves_no_files_or_processes_in_its_container() {
         let code = "
-import fcntl, sqlite3, subprocess
+import fcntl, os, sqlite3, subprocess
 # This waits for as long as the previous call's process lives.
 lock = open('/tmp/lock', 'w')
 fcntl.flock(lock, fcntl.LOCK_EX)
 subprocess.Popen(['sleep', '600'], stdout=lock, start_new_session=True)
 sqlite3.connect('club.db').execute('create table members(name)')
-open(__file__, 'a').write('mistake')
+os.remove('club.db')
 help(len)
 ";
         let demo = Demo::builder().nodes(1).engine("docker").start();

@@ -14,9 +14,8 @@ use rustix::io::Errno;
 use super::Content;
 use super::overlay::Overlay;
 
-pub(super) fn add_to(host: &Object<'_>, overlay: Overlay) -> Result<(), Error> {
+pub(super) fn add_to(host: &Object<'_>, overlay: &Rc<Overlay>) -> Result<(), Error> {
     let files = Object::new(host.ctx().clone())?;
-    let overlay = Rc::new(overlay);
     macro_rules! add {
         ($name:literal, |$paths:ident, $($argument:ident: $kind:ty),*| $work:expr) => {{
             let $paths = overlay.clone();

@@ -7,7 +7,7 @@ import posix
 import sys
 
 LOAD, CALL, STOP, ASK = 0, 1, 2, 3
-FREE, ANSWER, JOB = 0, 1, 2
+FREE, ANSWER, JOB, FILES = 0, 1, 2, 3
 # The head of a `LOAD` that asks whether the code can start. Any other only prepares for the first call.
 TRIAL = "trial"
 # The start of the header that marks an item of `bramble.map`.

@@ -66,6 +66,17 @@ def enter_mirror() -> None:
             pass  # Another interpreter has created it.
     posix.chmod(mirror, 0o500)
     posix.chdir(mirror)
+    # Each call that writes files leads to a new folder of code, and /tmp is not emptied for that.
+    home = mirror.rpartition("/")[0]
+    for name in posix.listdir(home):
+        if name.startswith(".bramble-") and is_dangling(f"{home}/{name}/function"):
+            from _bramble.workspace import remove
+
+            remove(f"{home}/{name}")
+
+
+def is_dangling(link: str) -> bool:
+    return posix.access(link, posix.F_OK, follow_symlinks=False) and not posix.access(link, posix.F_OK)
 
 
 def initialise(package: "ModuleType") -> None:

@@ -166,18 +166,25 @@ class Run:
                 self.stopped = 500, Mistake("exit-status", status=exit_code) if exit_code > 0 else Mistake("killed", signal=-exit_code)
         if self.has_processes and not report.has_handler:
             self.kill_processes()
-        if writes.real_access(self.home, posix.F_OK):
-            from _bramble.workspace import remove, report_discarded
-
-            if not self.is_trial:
-                report_discarded(self.home + "/files/", self.log)
-            remove(self.home)
+        self.hand_over_files(report.has_copy)
         head, body = self.response(report)
         if self.is_trial and head.startswith("200"):
             head, body = "", b""
         self.log.end()
         channel.send(channel.ANSWER, self.number, head, body)
         return report.has_handler
+
+    def hand_over_files(self, has_copy: bool) -> None:
+        """Leaves the call's copy of the folder to the watchdog, unless the call may have been in the middle of a file."""
+        if not has_copy and not writes.real_access(self.home, posix.F_OK):
+            return
+        copy = self.home + "/files"
+        if not self.stopped and not self.is_trial and (has_copy or writes.real_access(copy, posix.F_OK)):
+            channel.send(channel.FILES, self.number, "", copy.encode(errors="surrogateescape"))
+        else:
+            from _bramble.workspace import remove
+
+            remove(self.home)
 
     def response(self, report: script.Report) -> "tuple[str, bytes | bytearray]":
         if self.stopped:

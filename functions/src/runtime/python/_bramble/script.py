@@ -8,7 +8,7 @@ import marshal
 import posix
 import sys
 
-from _bramble import Mistake, calls, interactive, main, outline, setting, template
+from _bramble import Mistake, calls, interactive, main, outline, setting, template, writes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,6 +30,7 @@ class Report:
         self.content_type = ""
         self.is_script = False
         self.has_handler = False
+        self.has_copy = False
         if values:
             vars(self).update(values)
 
@@ -109,6 +110,7 @@ def run(
         if error is not None:
             report_failure(error)
         shut_down()
+        report.has_copy = writes.is_copied
         # The script may have forked.
         if posix.getpid() == pid:
             data = marshal.dumps(tuple(vars(report).items()))
@@ -204,6 +206,19 @@ def shut_down() -> None:
     if "atexit" in sys.modules:
         sys.modules["atexit"]._run_exitfuncs()
     calls.flush()
+    flush_files()
+    if writes.is_copied:
+        # These are complete only once they are closed.
+        for found in gc.get_objects():
+            if type(found).__name__ in ("BZ2File", "DbfilenameShelf", "GzipFile", "LZMAFile", "Wave_write", "ZipFile"):
+                try:
+                    found.close()
+                except Exception:
+                    pass  # The interpreter would ignore this too.
+        flush_files()
+
+
+def flush_files() -> None:
     # This lists only the objects that the child has created, because the parent's are frozen.
     for found in gc.get_objects():
         if issubclass(type(found), (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)):

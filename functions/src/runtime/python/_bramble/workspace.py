@@ -1,4 +1,4 @@
-"""Makes and removes the private copy of a script's folder. `writes` decides when a call needs one.
+"""Makes and removes the private copy of a script's folder. `writes` decides when a call needs one, and the watchdog stores its changes.
 
 Each call has the folder `INTERPRETER-CALL` in `writes.CALLS`, where INTERPRETER is the ID of the process that serves the calls.
 """
@@ -13,16 +13,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from _bramble.calls import Log
-
 # The copy is in memory, so larger files are only linked until the call changes them.
 MAX_COPIED_BYTES = 64 << 10
-DISCARDED = (
-    b"Note: this call changed files in its folder, but only console runs keep them. To store data from calls, use the key-value store.\n"
-)
 
 lock = _thread.RLock()
-has_reported = False
 
 
 def enter() -> None:
@@ -160,31 +154,6 @@ class Listing:
 
     def __exit__(self, *error: object) -> None:
         self.close()
-
-
-def has_written(copy: str, prefix: str = "") -> bool:
-    """Returns whether a call has created or changed a file. Unchanged files have the time of their original."""
-    for entry in list(posix.scandir(copy + prefix)):
-        name = prefix + entry.name
-        if entry.is_dir(follow_symlinks=False) and has_written(copy, name + "/"):
-            return True
-        if entry.is_file(follow_symlinks=False) and (
-            not posix.access(folder + name, posix.F_OK) or entry.stat().st_mtime_ns != posix.stat(folder + name).st_mtime_ns
-        ):
-            return True
-    return False
-
-
-def report_discarded(copy: str, log: "Log") -> None:
-    """Logs that a call's changes to its files are discarded, unless this process has already done so."""
-    global has_reported
-    try:
-        if not has_reported and has_written(copy):
-            has_reported = True
-            log.finish_lines()
-            log.write(2, DISCARDED)
-    except (OSError, RecursionError):
-        pass  # The call has removed the copy, or made it unreadable.
 
 
 def remove(path: str) -> None:

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::super::UserFunction;
 use super::start;
+use crate::servers::files_response;
 
 const SETTINGS: (&str, &str) = (
     "settings.js",
@@ -34,6 +35,14 @@ fn coordinator(work: impl Fn(&str, &str, &str) -> (u16, String) + Send + 'static
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
             let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name)).unwrap();
             let body = stream.by_ref().take(header("content-length: ").parse().unwrap());
+            if head[0].starts_with("post /system/files") {
+                body.bytes().for_each(drop);
+                stream
+                    .get_mut()
+                    .write_all(files_response(Ok(0)).as_bytes())
+                    .unwrap();
+                continue;
+            }
             let mut results = String::new();
             for (index, chunk) in body.lines().enumerate() {
                 let (status, text) = work(&job.to_string(), header("x-bramble-task: "), &chunk.unwrap());

@@ -17,6 +17,7 @@ use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -27,6 +28,7 @@ use crate::programs::Programs;
 const LOAD: u32 = 0;
 const CALL: u32 = 1;
 const STOP: u32 = 2;
+const FILES: u32 = 3;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
@@ -46,6 +48,8 @@ struct Runtime {
     socket: UnixStream,
     folder: TempDir,
     last_call: u32,
+    /// How many working folders it has handed over.
+    handed_over: usize,
 }
 
 #[derive(Debug)]
@@ -118,6 +122,7 @@ impl Runtime {
             socket,
             folder,
             last_call: 0,
+            handed_over: 0,
         }
     }
 
@@ -129,7 +134,7 @@ impl Runtime {
     }
 
     fn receive(&mut self) -> Response {
-        let [_, call, head, body] = [(); 4].map(|()| {
+        let [kind, call, head, body] = [(); 4].map(|()| {
             let mut bytes = [0; 4];
             self.socket.read_exact(&mut bytes).unwrap();
             u32::from_ne_bytes(bytes)
@@ -142,6 +147,11 @@ impl Runtime {
                 .unwrap();
             String::from_utf8_lossy(&bytes).into_owned()
         });
+        if kind == FILES {
+            self.handed_over += 1;
+            fs::remove_dir_all(Path::new(&body).parent().unwrap()).unwrap();
+            return self.receive();
+        }
         Response { call, head, body }
     }
 

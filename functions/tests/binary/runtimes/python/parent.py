@@ -10,14 +10,18 @@ import tempfile
 from pathlib import Path
 
 CALL = 1
+FILES = 3
 
 
 def respond(channel: socket.socket) -> str:
     head = b"POST\n/\nx-function-run: 0123abcd\nx-word: otter"
     channel.sendall(struct.pack("4I", CALL, 1, len(head), 0) + head)
     with channel.makefile("rb") as reader:
-        _, _, *lengths = struct.unpack("4I", reader.read(16))
-        return "\n".join(reader.read(length).decode(errors="replace") for length in lengths)
+        while True:
+            kind, _, *lengths = struct.unpack("4I", reader.read(16))
+            text = "\n".join(reader.read(length).decode(errors="replace") for length in lengths)
+            if kind != FILES:
+                return text
 
 
 def run(folder: Path, variables: dict[str, str], parent: socket.socket | None) -> tuple[str, bool]:

@@ -96,6 +96,7 @@ fn each_call_writes_to_its_own_copy_of_the_files() {
                 [".bramble/calls", "code", "code/data"].map(|folder| count_entries(&function, folder));
             assert_eq!(counts, [0, 4, 1], "{code}");
         }
+        assert_eq!(function.handed_over, 2, "{code}");
     }
 }
 
@@ -128,7 +129,7 @@ fn killing_a_call_removes_its_private_workspace() {
         "{body}"
     );
     assert_eq!(count_entries(&function, ".bramble/calls"), 0);
-    assert_eq!(function.log().matches("only console runs keep").count(), 1);
+    assert_eq!(function.handed_over, 0, "the files may be incomplete");
 }
 
 fn is_running(pid: &str) -> bool {

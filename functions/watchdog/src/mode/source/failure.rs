@@ -7,6 +7,7 @@ use std::io;
 
 use super::frame::{Frame, MAX_BODY_BYTES, MAX_HEAD_BYTES};
 use super::interpreter::Location;
+use super::written::{MAX_BYTES, MAX_FILES, Unkept};
 use crate::children::ExitStatus;
 use crate::duration::GoDuration;
 use crate::scratch::Excess;
@@ -42,6 +43,7 @@ pub(super) enum Failure {
     FilesTooLarge(Excess),
     /// The interpreter was killed within the replica's limit, because the node ran out of memory.
     NodeFull,
+    FilesNotKept(Unkept),
     InvalidStatus(String),
     InvalidHeader(String),
 }
@@ -162,6 +164,7 @@ impl Failure {
                     ("limit", (excess.limit_bytes >> 20).to_string()),
                 ],
             ),
+            Self::FilesNotKept(reason) => not_kept(reason),
             Self::InvalidStatus(status) => Message(
                 "watchdog.invalid-status",
                 "The function returned `{status}` as its status, but a status must be a number such as 200 or 404. \
@@ -197,13 +200,54 @@ impl Failure {
         let Message(id, _, arguments) = self.message();
         let arguments: Vec<String> = arguments
             .iter()
-            .map(|(name, value)| format!(r#""{name}":"{}""#, escaped(value)))
+            .map(|(name, value)| match self {
+                // The only argument is the node's message, which has its own translation.
+                Self::FilesNotKept(Unkept::Other(_, Some(id))) => format!(r#""{name}":{id}"#),
+                _ => format!(r#""{name}":"{}""#, escaped(value)),
+            })
             .collect();
         let json = format!(r#"{{"id":"{id}","args":{{{}}}}}"#, arguments.join(","));
         if json.len() <= MAX_HEADER_LENGTH {
             _ = write!(head, "\nx-function-error-i18n: {json}");
         }
         Frame::response(head, format!("{self}\n"))
+    }
+}
+
+fn not_kept(reason: &Unkept) -> Message {
+    macro_rules! because {
+        ($reason:literal) => {
+            concat!(
+                "The files that this call wrote could not be kept: ",
+                $reason,
+                ". Write temporary files to /tmp, and keep data that changes often in the key-value store."
+            )
+        };
+    }
+    match reason {
+        Unkept::TooLarge => Message(
+            "watchdog.written-too-large",
+            because!("there are more than {files}, or they exceed {size} MiB"),
+            vec![
+                ("files", MAX_FILES.to_string()),
+                ("size", (MAX_BYTES >> 20).to_string()),
+            ],
+        ),
+        Unkept::Special(name) => Message(
+            "watchdog.written-special",
+            because!("`{name}` is not an ordinary file"),
+            vec![("name", name.replace(char::is_control, "?"))],
+        ),
+        Unkept::Image => Message(
+            "watchdog.written-in-image",
+            because!("this function runs an image, which has no data files"),
+            vec![],
+        ),
+        Unkept::Other(reason, _) => Message(
+            "watchdog.written-not-kept",
+            because!("{reason}"),
+            vec![("reason", reason.clone())],
+        ),
     }
 }
 
@@ -267,6 +311,10 @@ mod tests {
             Failure::Exited(ExitStatus::Exited(1), location()),
             Failure::FilesTooLarge(Excess::default()),
             Failure::NodeFull,
+            Failure::FilesNotKept(Unkept::TooLarge),
+            Failure::FilesNotKept(Unkept::Special(String::new())),
+            Failure::FilesNotKept(Unkept::Image),
+            Failure::FilesNotKept(Unkept::Other(String::new(), None)),
             Failure::InvalidStatus(String::new()),
             Failure::InvalidHeader(String::new()),
         ];

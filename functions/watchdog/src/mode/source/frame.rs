@@ -10,9 +10,12 @@
 //!   STOP   ► body: the limit, such as `10s`              ◄ ANSWER, with the line that the call was running
 //!   ASK    ► can it accept another call?                 ◄ FREE, as soon as it can
 //!                                                        ◄ JOB, body: `+` or `-`, when a call starts or ends a job
+//!                                                        ◄ FILES, body: a path, before the ANSWER of a call
 //! ```
 //!
 //! A trial compiles a script without running it, and imports a handler without calling it.
+//!
+//! `FILES` hands over the copy of the code's folder in which a call may have written. The watchdog deletes it.
 //!
 //! The head of `STOP` is `waiting` if the replica was mostly idle, and `delayed` if the program is not to blame.
 //!
@@ -26,6 +29,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::failure::Failure;
 use super::interpreter::Location;
+use super::written::Written;
 
 pub(super) const LOAD: u32 = 0;
 pub(super) const CALL: u32 = 1;
@@ -34,6 +38,7 @@ pub(super) const ASK: u32 = 3;
 
 const ANSWER: u32 = 1;
 pub(super) const JOB: u32 = 2;
+pub(super) const FILES: u32 = 3;
 const CRASH: u32 = u32::MAX;
 
 /// The size of the four numbers at the start of a frame, in bytes.
@@ -53,6 +58,8 @@ pub(super) struct Frame {
     /// The method and target (or the status), followed by the headers, one per line.
     pub(super) head: Vec<u8>,
     pub(super) body: Bytes,
+    /// The files that the call has changed, if this is its response.
+    pub(super) written: Option<Box<Written>>,
 }
 
 impl Frame {
@@ -89,6 +96,7 @@ impl Frame {
             call: 0,
             head: head.into(),
             body: body.into(),
+            written: None,
         }
     }
 
@@ -102,7 +110,7 @@ impl Frame {
         let mut numbers = bytes.as_chunks().0.iter().map(|word| u32::from_ne_bytes(*word));
         let mut next = || numbers.next().unwrap_or_default();
         let (kind, call, head_length, body_length) = (next(), next(), next() as usize, next() as usize);
-        if kind > JOB {
+        if kind > FILES {
             let mut text = bytes.to_vec();
             // Ignore the "connection reset" error that occurs if the interpreter exits with unread input.
             _ = reader.take(MAX_HEAD_BYTES as u64).read_to_end(&mut text).await;
@@ -132,6 +140,7 @@ impl Frame {
             call,
             head,
             body: body.into(),
+            written: None,
         })
     }
 
@@ -165,6 +174,7 @@ mod tests {
             call: 7,
             head: b"200".to_vec(),
             body: vec![1; body_length].into(),
+            written: None,
         }
     }
 

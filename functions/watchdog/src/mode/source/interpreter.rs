@@ -2,9 +2,12 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::ffi::OsStr;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream as Pair;
+use std::path::Path;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -19,7 +22,8 @@ use tokio::sync::{Semaphore, SetOnce, mpsc, oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-use super::frame::{ASK, Frame, JOB};
+use super::frame::{ASK, FILES, Frame, JOB};
+use super::written::Written;
 use crate::children::{Children, ExitStatus, Group};
 use crate::config::{Fprocess, LogFormat};
 use crate::log::{log, relay};
@@ -39,6 +43,7 @@ struct PendingCall {
     response: oneshot::Sender<Frame>,
     /// The number of jobs that the call is running.
     jobs: watch::Sender<u32>,
+    written: Option<Box<Written>>,
 }
 
 /// A running interpreter. Dropping it kills the process and its children.
@@ -174,6 +179,16 @@ impl Interpreter {
         }
     }
 
+    /// Kills an idle interpreter, but not the processes that its calls have left running.
+    pub(super) fn exit_alone(&self) {
+        if self.calls_in_flight() == 0
+            && let Some(group) = self.group.take()
+        {
+            group.signal_leader(Signal::KILL);
+            group.detach();
+        }
+    }
+
     /// Starts a call. Returns the call's id, a receiver for the response, and a receiver for the number of jobs that
     /// the call is running. The response channel closes if the process exits.
     pub(super) fn start_call(
@@ -193,6 +208,7 @@ impl Interpreter {
                 PendingCall {
                     response: sender,
                     jobs,
+                    written: None,
                 },
             );
         }
@@ -201,6 +217,7 @@ impl Interpreter {
             call,
             head,
             body,
+            written: None,
         });
         (call, response, running_jobs)
     }
@@ -220,6 +237,15 @@ impl Interpreter {
             self.crash_location.replace(find_location(&text, &self.folder));
             return;
         }
+        if frame.kind == FILES {
+            // Read the copy at once, because whatever cleans up the temporary folder would seem to have deleted files.
+            let written =
+                Written::collect(Path::new(OsStr::from_bytes(&frame.body)), Path::new(&self.folder));
+            if let Some(pending) = self.calls.borrow_mut().get_mut(&frame.call) {
+                pending.written = written.map(Box::new);
+            }
+            return;
+        }
         if frame.kind == JOB {
             if let Some(pending) = self.calls.borrow().get(&frame.call) {
                 let change = if frame.body == "+" { 1 } else { -1 };
@@ -236,8 +262,13 @@ impl Interpreter {
             .set(self.frames_received.get().wrapping_add(1).max(1));
         if frame.is_response() {
             let pending = self.calls.borrow_mut().remove(&frame.call);
-            // The caller may have stopped waiting.
-            _ = pending.map(|pending| pending.response.send(frame));
+            if let Some(PendingCall {
+                response, written, ..
+            }) = pending
+            {
+                // The caller may have stopped waiting.
+                _ = response.send(Frame { written, ..frame });
+            }
             // Do not mark the interpreter as free yet, because another call may be blocking it.
             if self.calls_in_flight() > 0 {
                 return;

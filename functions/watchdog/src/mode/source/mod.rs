@@ -10,7 +10,8 @@
 //!               version    enforces the timeout
 //! ```
 //!
-//! This file passes calls on. The other methods of [`Source`] are in [`versions`], [`trial`], [`files`] and [`zone`].
+//! This file passes calls on. The other methods of [`Source`] are in [`versions`], [`trial`], [`files`], [`writes`] and
+//! [`zone`].
 
 mod choice;
 mod failure;
@@ -21,11 +22,16 @@ pub(super) mod jobs;
 mod pool;
 mod time_limits;
 mod trial;
+mod turns;
 mod versions;
+mod writes;
+mod written;
 mod zone;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
@@ -44,6 +50,7 @@ use self::jobs::{TASK, Workers};
 use self::pool::{Launcher, Pool};
 use self::time_limits::Client;
 use self::trial::Trial;
+use self::turns::Turns;
 use self::zone::Zone;
 use super::http::{keep_end_to_end, time_limit};
 use super::{error_response, set_duration};
@@ -96,6 +103,9 @@ pub(crate) struct Source {
     trial_ended: Notify,
     /// Until when ordinary calls wait for the saved code to load.
     held_until: Cell<Instant>,
+    turns: Rc<Turns>,
+    /// The files that calls of the serving code have tried to change.
+    written: RefCell<BTreeSet<PathBuf>>,
     scratch: Scratch,
     /// The interpreters for which the serving code's temporary files have been set aside.
     newcomer: RefCell<Option<Weak<Pool>>>,
@@ -138,6 +148,8 @@ impl Source {
             trial: RefCell::default(),
             trial_ended: Notify::new(),
             held_until: Cell::new(Instant::now()),
+            turns: Turns::new(),
+            written: RefCell::default(),
             newcomer: RefCell::default(),
             scratch: Scratch {
                 folders: config.private_tmp.clone(),
@@ -193,7 +205,10 @@ impl Source {
             .unwrap_or_else(|error| {
                 log!("Function failed: {error}");
                 // The interpreter normally logs the end of a call. If it never responded, log that line here.
-                let has_responded = matches!(error, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
+                let has_responded = matches!(
+                    error,
+                    Failure::InvalidStatus(_) | Failure::InvalidHeader(_) | Failure::FilesNotKept(_)
+                );
                 if let Some(line) = last_line.filter(|_| !has_responded) {
                     log_sink::write(Stream::Stderr, line.as_bytes());
                 }
@@ -225,7 +240,7 @@ impl Source {
             }
         })?;
         let is_task = jobs::verify_item(&mut head, peer);
-        let (pool, permit) = self.select_pool(&head, is_task, limit).await?;
+        let (pool, permit, mut turn) = self.select_in_turn(&head, is_task, limit).await?;
         if !self.has_own_files(&pool) {
             self.put_files_back();
         }
@@ -233,11 +248,17 @@ impl Source {
         let scheduled = head.scheduled.map(|_| Handler::start());
         let exchange = async move {
             let started = Instant::now();
-            let result = pool
-                .exchange(CALL, encode_head(head), body.to_bytes(), limit, Some(client))
-                .await;
-            let result = source.check_files(&pool, started, result);
-            drop((pool, permit, running, scheduled));
+            let result = {
+                let call = pin!(pool.exchange(CALL, encode_head(head), body.to_bytes(), limit, Some(client)));
+                turn.limit(pool.started(), call).await
+            };
+            let mut result = source.check_files(&pool, started, result);
+            if let Some(written) = result.as_mut().ok().and_then(|frame| frame.written.take())
+                && let Ok(response) = result
+            {
+                result = Box::pin(source.keep_files(*written, response, &mut turn)).await;
+            }
+            drop((pool, permit, running, scheduled, turn));
             if source.is_quiet() {
                 source.put_files_back();
             }

@@ -87,6 +87,29 @@ impl Pool {
         self.interpreters.borrow_mut().clear();
     }
 
+    /// Retires this pool in favour of one with the same code. Background commands keep running.
+    pub(super) fn hand_over_to(&self, next: &Self) {
+        next.has_loaded
+            .set(next.has_loaded.get() || self.has_loaded.get());
+        for interpreter in self.interpreters.take() {
+            interpreter.exit_alone();
+        }
+    }
+
+    /// Whether an interpreter is running.
+    pub(super) fn is_up(&self) -> bool {
+        let interpreters = self.interpreters.borrow();
+        interpreters.iter().any(|interpreter| interpreter.is_up())
+    }
+
+    /// Waits until an interpreter is running, or should be.
+    pub(super) async fn started(&self) {
+        let deadline = Instant::now() + START_TIMEOUT;
+        while !self.is_up() && Instant::now() < deadline {
+            Box::pin(sleep(HANG_TIMEOUT)).await;
+        }
+    }
+
     /// Returns the code's folder, provided that [`Self::load`] has succeeded.
     pub(super) fn loaded(&self) -> Option<&str> {
         self.has_loaded.get().then_some(self.version.as_str())
@@ -127,11 +150,7 @@ impl Pool {
         client: Option<Client>,
     ) -> Result<Frame, Failure> {
         // Starting an interpreter does not count towards the time limit of any call that waits for it.
-        let is_starting = !self
-            .interpreters
-            .borrow()
-            .iter()
-            .any(|candidate| candidate.is_up());
+        let is_starting = !self.is_up();
         let startup_allowance = if is_starting {
             START_TIMEOUT
         } else {
@@ -225,6 +244,7 @@ impl Pool {
             call,
             head: cause.into(),
             body: limit.to_string().into(),
+            written: None,
         });
         let failure = |location| match spent {
             Spent::Starved => Failure::Starved(limit, location),

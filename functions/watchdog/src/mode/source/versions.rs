@@ -41,7 +41,9 @@ impl Source {
         self.follow_zone();
         if text != self.current.borrow().text {
             let next = self.current.borrow().followed_by(text);
-            if next.saved != self.current.borrow().saved {
+            let saved = self.current.borrow().saved.clone();
+            if next.saved != saved && (self.loading().is_some() || !self.is_same_version(&saved, &next.saved))
+            {
                 self.forget_trial();
             }
             self.current.replace(next);
@@ -65,8 +67,15 @@ impl Source {
     /// Gives ordinary calls to `pool`. The previous interpreters exit after their last calls.
     pub(super) fn take_over(&self, pool: &Rc<Pool>) {
         let previous = self.serving.replace(pool.clone());
-        previous.retire();
-        if !self.keep_own_files(pool) && !previous.version.is_empty() {
+        let is_same = self.is_same_version(&previous.version, &pool.version);
+        if is_same {
+            previous.hand_over_to(pool);
+        } else {
+            previous.retire();
+            self.turns.forget();
+            self.written.borrow_mut().clear();
+        }
+        if !self.keep_own_files(pool) && !is_same && !previous.version.is_empty() {
             self.needs_cleaning.set(true);
             self.clean(pool.loaded().is_none());
         }

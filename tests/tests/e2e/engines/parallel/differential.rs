@@ -20,8 +20,11 @@ fn programs_give_the_same_results_as_built_in_map(editor: &Editor) {
         let (title, code) = sections.next().unwrap();
         let code = format!("{PRELUDE}\n{code}\n{PRINT_NOTICES}");
         let files: BTreeMap<&str, &str> = sections.chain([("handler.py", code.as_str())]).collect();
-        let [expected, actual] =
-            ["built-in", "bramble"].map(|map| editor.run_files(&json!(files), map, 120).unwrap());
+        let [expected, actual] = ["built-in", "bramble"].map(|map| {
+            let output = editor.run_files(&json!(files), map, 120).unwrap();
+            delete_written_files(editor);
+            output
+        });
         let agrees = match title.split_once(" => ") {
             Some((_, notice)) => actual.starts_with(expected.trim_end()) && actual.contains(notice),
             None => actual == expected,
@@ -31,6 +34,20 @@ fn programs_give_the_same_results_as_built_in_map(editor: &Editor) {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+fn delete_written_files(editor: &Editor) {
+    const WORK: &str = "/api/v1/functions/openfaas-fn/work";
+    let client = editor.demo.client();
+    let data = client.get(&format!("{WORK}/source")).json()["data"].take();
+    for name in data.as_object().into_iter().flat_map(|data| data.keys()) {
+        let response = client.send(
+            "DELETE",
+            &format!("{WORK}/files/{}", name.replace('/', "%2F")),
+            "",
+        );
+        assert!(response.status < 300, "{}", response.text());
+    }
 }
 
 #[test]
