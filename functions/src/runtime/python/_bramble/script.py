@@ -207,7 +207,7 @@ def shut_down() -> None:
         sys.modules["atexit"]._run_exitfuncs()
     calls.flush()
     flush_files()
-    if writes.is_copied:
+    if writes.is_copied or "shelve" in sys.modules:
         # These are complete only once they are closed.
         for found in gc.get_objects():
             if type(found).__name__ in ("BZ2File", "DbfilenameShelf", "GzipFile", "LZMAFile", "Wave_write", "ZipFile"):
