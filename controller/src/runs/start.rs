@@ -76,7 +76,7 @@ impl Runs {
             }
             let status = status_text(&self.bramble.state(), &self.bramble.memory(), function);
             Err(ApiError::unavailable(message!(
-                "runs.not-started",
+                "runs.latest-not-started",
                 "the latest version did not start within a minute; try again. {status}",
                 status
             )))
