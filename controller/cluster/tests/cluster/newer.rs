@@ -88,7 +88,7 @@ fn unknown_enum_variant_causes_an_update_required_error() {
 }
 
 /// The number of golden commands and states that the previous release reads in the same way as this one.
-const SHARED_EXAMPLES: usize = 253;
+const SHARED_EXAMPLES: usize = 254;
 
 #[test]
 #[expect(

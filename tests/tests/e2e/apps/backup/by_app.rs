@@ -52,7 +52,7 @@ fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
     operator.write_file("named.bramble", "an earlier backup");
     let refused = back_up("named.bramble");
     assert!(refused.code == 1 && refused.err.contains("--yes"), "{refused:?}");
-    let kept = std::fs::read(operator.home.path().join("named.bramble"));
+    let kept = fs::read(operator.home.path().join("named.bramble"));
     assert_eq!(kept.unwrap(), b"an earlier backup");
     let named = back_up("named.bramble --exclude notes/data --yes");
     assert!(
