@@ -1,6 +1,6 @@
 //! Finds the cause of a failure in the end of a program's output, and shortens it to fit into a message.
 
-use api::{Message, message};
+use api::{Message, functions::logs::without_date, message};
 
 /// The number of lines to search, which is enough for a long stack trace.
 pub(crate) const SEARCHED_LINES: u32 = 100;
@@ -71,16 +71,6 @@ pub(crate) fn of(output: &[u8]) -> String {
     parts.extend(ending.filter(|line| line.contains("signal: ")).map(printable));
     parts.retain(|part| !part.is_empty());
     parts.join(" / ")
-}
-
-/// Returns the rest of a line that starts like `2027/01/10 01:12:19 `.
-fn without_date(line: &str) -> Option<&str> {
-    const SHAPE: &str = "0000/00/00 00:00:00 ";
-    let (date, rest) = line.split_at_checked(SHAPE.len())?;
-    let shape = date
-        .bytes()
-        .map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
-    shape.eq(SHAPE.bytes()).then_some(rest)
 }
 
 fn is_noise(line: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
+use api::functions::logs::without_stream;
 use gateway::{MASKED, Mask};
 
 use super::{Line, Origin};
@@ -21,11 +22,7 @@ pub(super) const LOOK_AHEAD: usize = 4;
 
 /// Removes the date, the stream and the editor's tag, which are repeated in each part of a split line.
 fn without_prefix(text: &str) -> &str {
-    let undated = text.get("2026/07/02 10:31:07 ".len()..).unwrap_or_default();
-    let text = undated
-        .strip_prefix("stdout: ")
-        .or_else(|| undated.strip_prefix("stderr: "))
-        .unwrap_or(text);
+    let text = without_stream(text);
     let tagged = text.strip_prefix("[run ").and_then(|rest| rest.split_once("] "));
     tagged.map_or(text, |(_, rest)| rest)
 }

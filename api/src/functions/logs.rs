@@ -20,6 +20,25 @@ pub const RECENT: Duration = Duration::from_secs(300);
 /// The maximum line length in bytes. Longer lines are split.
 pub const MAX_LINE_BYTES: usize = 16 << 10;
 
+/// The date with which a watchdog starts a line, with a zero for each digit.
+const DATE: &str = "0000/00/00 00:00:00 ";
+
+/// Returns the rest of a line that a watchdog has dated.
+pub fn without_date(line: &str) -> Option<&str> {
+    let (date, rest) = line.split_at_checked(DATE.len())?;
+    let shape = date
+        .bytes()
+        .map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
+    shape.eq(DATE.bytes()).then_some(rest)
+}
+
+/// Removes the date and the stream that a watchdog puts before a function's line, if it has them.
+pub fn without_stream(line: &str) -> &str {
+    let undated = line.get(DATE.len()..).unwrap_or_default();
+    let text = undated.strip_prefix("stdout: ");
+    text.or_else(|| undated.strip_prefix("stderr: ")).unwrap_or(line)
+}
+
 /// A request for log lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogsRequest {

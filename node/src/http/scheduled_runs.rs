@@ -8,7 +8,7 @@ use std::{
 use agent::logs::Logs;
 use api::{
     ReplicaId, Timestamp,
-    functions::logs::{FunctionIdentity, LogsRequest},
+    functions::logs::{FunctionIdentity, LogsRequest, without_stream},
     queue::runs::{MAX_OUTPUT_BYTES, Progress, ProgressReport, ProgressRequest, log_tag},
 };
 use futures_util::StreamExt;
@@ -24,9 +24,6 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// How long to keep reading after the last line, because standard output and standard error can overtake each other.
 const LINGER: Duration = Duration::from_millis(100);
-
-/// The length of the date with which a watchdog starts a line.
-const DATE_BYTES: usize = "2026/07/02 10:31:07 ".len();
 
 pub(super) async fn report(gateway: &Gateway, logs: &Logs, request: &ProgressRequest) -> ProgressReport {
     let mut sighting = gateway.find_scheduled(request).await;
@@ -121,7 +118,7 @@ impl Tail {
                 text
             }
             None if self.is_tagged => return,
-            None => without_prefix(line),
+            None => without_stream(line),
         };
         let text = &text[text.ceil_char_boundary(text.len().saturating_sub(MAX_OUTPUT_BYTES))..];
         self.bytes += text.len() + 1;
@@ -141,13 +138,6 @@ impl Tail {
             String::new()
         }
     }
-}
-
-/// Removes the date and the stream that a watchdog puts before a function's line.
-fn without_prefix(line: &str) -> &str {
-    let undated = line.get(DATE_BYTES..).unwrap_or_default();
-    let text = undated.strip_prefix("stdout: ");
-    text.or_else(|| undated.strip_prefix("stderr: ")).unwrap_or(line)
 }
 
 #[cfg(test)]

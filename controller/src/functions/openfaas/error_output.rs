@@ -5,12 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use api::functions::logs::{LogLine, MAX_LINE_BYTES};
+use api::functions::logs::{LogLine, MAX_LINE_BYTES, without_date};
 
 const NOTICE: &str = "bramble: only users who can change this function can read its error output";
-
-/// The length of the date with which a watchdog starts a line.
-const DATE_BYTES: usize = "2026/07/02 10:31:07 ".len();
 
 /// A line of this length may continue in the next one, which then does not name its stream.
 const SPLIT_BYTES: usize = MAX_LINE_BYTES - 512;
@@ -43,15 +40,6 @@ impl ErrorOutput {
         NOTICE.clone_into(&mut line.text);
         serde_json::to_string(&line).ok()
     }
-}
-
-/// Returns the rest of a line that a watchdog has dated.
-fn without_date(text: &str) -> Option<&str> {
-    let (date, rest) = text.split_at_checked(DATE_BYTES)?;
-    let is_date = date
-        .bytes()
-        .all(|byte| byte.is_ascii_digit() || b"/: ".contains(&byte));
-    (is_date && date.as_bytes()[4] == b'/').then_some(rest)
 }
 
 /// Whether `text` starts the report of an exception in Python or JavaScript, possibly after the editor's tag.
