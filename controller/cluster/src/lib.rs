@@ -14,7 +14,7 @@
 //! [`state`] holds the data and dispatches to the features. Apart from that, a module imports only those listed before
 //! it:
 //!
-//! - [`time`], [`sealed`], `debts`, `roles`: basics that several features share
+//! - [`time`], [`sealed`], `debts`, `lists`, `roles`: basics that several features share
 //! - [`nodes`]: founding, membership, choice of controllers, liveness and power
 //! - [`lessons`]: classes and their pupils, with their drafts and results
 //! - [`access`]: users, sessions, tokens, namespaces, permissions, quotas and shares
@@ -52,6 +52,7 @@ pub mod jobs;
 pub mod kv;
 pub mod leader;
 pub mod lessons;
+mod lists;
 pub mod memory;
 pub mod merges;
 pub mod migrate;

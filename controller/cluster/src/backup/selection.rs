@@ -14,7 +14,7 @@ use api::{
 };
 
 use super::{DisplacedPupils, Item, SavedFunction, already_exists, in_use::drop_outdated_access};
-use crate::{functions::secrets::SecretName, state::State};
+use crate::{functions::secrets::SecretName, lists::abridged, state::State};
 
 /// The name that selects everything, or with `setting:` before it, every setting.
 pub const ALL: &str = "all";
@@ -82,11 +82,7 @@ fn position(key: &str) -> Option<usize> {
 
 /// Joins the first few of `keys` for an error.
 pub fn suggest<'a>(keys: impl IntoIterator<Item = &'a str>) -> String {
-    let mut keys: Vec<_> = keys.into_iter().take(MAX_SUGGESTED + 1).collect();
-    if let Some(more) = keys.get_mut(MAX_SUGGESTED) {
-        *more = "…";
-    }
-    keys.join(", ")
+    abridged(keys, MAX_SUGGESTED)
 }
 
 /// Returns the keys of the secrets and packages that a function needs.

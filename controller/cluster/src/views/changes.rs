@@ -12,7 +12,10 @@ use api::{
     packages::REQUIREMENTS_FILE,
 };
 
-use crate::functions::{Function, fallback::Fallback};
+use crate::{
+    functions::{Function, fallback::Fallback},
+    lists::abridged,
+};
 
 /// The maximum number of names of one kind.
 const MAX_NAMES: usize = 5;
@@ -77,9 +80,7 @@ fn changed_keys<'a, T: PartialEq>(
 /// Returns the number and a short list of the keys whose values differ.
 fn names(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Option<(usize, String)> {
     let keys = changed_keys(old, new);
-    let more = (keys.len() > MAX_NAMES).then_some("…");
-    let shown = Vec::from_iter(keys.iter().copied().take(MAX_NAMES).chain(more));
-    (!keys.is_empty()).then(|| (keys.len(), shown.join(", ")))
+    (!keys.is_empty()).then(|| (keys.len(), abridged(keys, MAX_NAMES)))
 }
 
 fn image(old: &Parts<'_>, new: &Parts<'_>) -> Option<Message> {

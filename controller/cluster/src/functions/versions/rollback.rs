@@ -35,6 +35,7 @@ use crate::{
         images::{awaits_reports, can_be_restored},
         source::SourceVersion,
     },
+    lists::abridged,
     nodes::reports::Reports,
     state::{
         State,
@@ -213,10 +214,8 @@ fn settings(state: &State, old: &FunctionSpec, current: &FunctionSpec) -> Functi
 
 /// Joins the first few `names`. Returns `None` if there are none.
 fn listed<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<String> {
-    let mut names = names.into_iter().map(String::as_str);
-    let mut shown = Vec::from_iter(names.by_ref().take(MAX_NAMED));
-    shown.extend(names.next().map(|_| "…"));
-    (!shown.is_empty()).then(|| shown.join(", "))
+    let shown = abridged(names.into_iter().map(String::as_str), MAX_NAMED);
+    (!shown.is_empty()).then_some(shown)
 }
 
 /// Returns a note on each kind of right that `old` has and `new` lacks.

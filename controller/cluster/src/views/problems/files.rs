@@ -8,7 +8,10 @@ use super::{
     Evidence, RECOVERY_TIME,
     workloads::{function_problem, is_listed},
 };
-use crate::problems::{Onset, Problem, Survey};
+use crate::{
+    lists::abridged,
+    problems::{Onset, Problem, Survey},
+};
 
 /// The number of files that a problem names.
 const MAX_NAMED: usize = 8;
@@ -60,9 +63,7 @@ pub(super) fn check(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut
 
 impl Loss<'_> {
     fn describe(&self, name: &FunctionName) -> [Message; 3] {
-        let count = self.data.len() + self.wheels.len();
-        let named = self.data.iter().chain(&self.wheels).copied().take(MAX_NAMED);
-        let files = Vec::from_iter(named.chain((count > MAX_NAMED).then_some("…"))).join(", ");
+        let files = abridged(self.data.iter().chain(&self.wheels).copied(), MAX_NAMED);
         let data_fix = (!self.data.is_empty()).then(|| {
             message!(
                 "problems.file-damaged-fix",
