@@ -2,10 +2,10 @@
 
 use api::{FunctionName, Message, ReplicaId, Timestamp, leader::sync::Phase, v1::TrialResult};
 
-use super::{LASTING_FAILURE, problem, status_text, trial};
+use super::{problem, status_text, trial};
 use crate::{
     functions::fallback::Stage,
-    leader::memory::LeaderMemory,
+    leader::{memory::LeaderMemory, trials::LASTING_FAILURE},
     placement::{Replica, probation::load::last_error},
     state::State,
     time::has_passed,

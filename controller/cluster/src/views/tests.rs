@@ -1,4 +1,7 @@
-use api::{Cpu, Memory, NodeVitals, ReplicaId, leader::sync::ReplicaUsage};
+use api::{
+    Cpu, Memory, NodeVitals, ReplicaId, Timestamp,
+    leader::sync::{Phase, ReplicaUsage},
+};
 
 use super::*;
 use crate::{
