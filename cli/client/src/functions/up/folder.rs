@@ -91,6 +91,19 @@ pub(super) fn list(folder: &Path, out: &Out) -> Result<Listing, Failure> {
         let absolute = folder.canonicalize().map_err(unreadable)?;
         walk.listing.git_ignored = gitignore::ignored(&absolute, walk.listing.files.keys());
     }
+    let is_misnamed = |file: &Path| {
+        file.strip_prefix(folder)
+            .is_ok_and(|name| name.to_str().is_none())
+    };
+    let mut found = walk.listing.files.iter();
+    if let Some((_, file)) =
+        found.find(|(name, file)| is_misnamed(file) && !walk.listing.git_ignored.contains(*name))
+    {
+        return Err(Failure::usage(format!(
+            "the name of {} is not valid UTF-8: rename it, or list it in a .dockerignore file",
+            file.display()
+        )));
+    }
     if !walk.skipped.is_empty() {
         let more = match walk.skipped.len().saturating_sub(MAX_LISTED) {
             0 => String::new(),
@@ -136,9 +149,22 @@ impl Walk {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
+    use std::{
+        ffi::OsStr,
+        os::unix::{ffi::OsStrExt, fs::symlink},
+    };
 
     use super::*;
+
+    #[test]
+    fn name_that_is_not_utf8_is_refused_unless_it_is_ignored() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(OsStr::from_bytes(b"caf\xe9.txt")), "").unwrap();
+        let refused = files(folder.path(), &Out::detect()).unwrap_err();
+        assert!(refused.message.contains("not valid UTF-8"), "{}", refused.message);
+        fs::write(folder.path().join(".dockerignore"), "*.txt\n").unwrap();
+        assert_eq!(files(folder.path(), &Out::detect()).unwrap().len(), 1);
+    }
 
     #[test]
     fn links_and_ignored_files_are_skipped() {
