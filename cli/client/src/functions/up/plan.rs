@@ -114,11 +114,6 @@ pub(super) fn plan(
     let chosen = (!project.is_bare_folder).then_some(lang);
     let reason = match source {
         Some(Ok((mut source, data))) => {
-            let verb = if args.dry_run { "Would deploy" } else { "Deploying" };
-            out.line(format!(
-                "{verb} {name} as source code ({}), without a build.",
-                source.runtime
-            ))?;
             for note in left_out::notes(&listing) {
                 out.note(format!("{name}: {note}"));
             }

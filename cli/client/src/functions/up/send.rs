@@ -114,6 +114,12 @@ impl Session<'_> {
         if plan.selects_conventions {
             conventions::report_change(self.api, &plan.deployment, out).await;
         }
+        if let Some(source) = &plan.deployment.source {
+            out.line(format!(
+                "Would deploy {name} as source code ({}), without a build.",
+                source.runtime
+            ))?;
+        }
         if plan.context.is_some() {
             out.line(format!("{name}: would build {}.", plan.deployment.image))?;
         }
@@ -141,7 +147,14 @@ impl Session<'_> {
         if plan.selects_conventions {
             conventions::report_change(api, &plan.deployment, out).await;
         }
-        out.line(format!("Deploying: {}.", display_name(name)))?;
+        let shown = display_name(name);
+        if let Some(source) = &plan.deployment.source {
+            out.line(format!(
+                "Deploying {shown} as source code ({}), without a build.",
+                source.runtime
+            ))?;
+        }
+        out.line(format!("Deploying: {shown}."))?;
         let earlier = earlier_files::fetch(api, name).await;
         let deployed = self.send(plan, checked).await?;
         report::print(plan, &deployed, false, out)?;
