@@ -201,6 +201,14 @@ impl FunctionName {
         &self.0.key[..self.0.namespace_length]
     }
 
+    /// Returns the name as users type it, which omits the default namespace.
+    pub fn short(&self) -> String {
+        match self.namespace() {
+            DEFAULT_NAMESPACE => self.name().to_owned(),
+            _ => self.to_string(),
+        }
+    }
+
     /// Prepares a text about this function for a node's log, which outlives a class. Any namespace but the default one
     /// may be a pupil's name, so it is removed together with the function's name.
     pub fn for_log(&self, text: impl fmt::Display) -> String {

@@ -392,7 +392,7 @@ pub(crate) fn function(name: &str, namespace: Option<&str>) -> Result<FunctionNa
 
 /// Formats a function's name, omitting the default namespace.
 pub(crate) fn display_name(name: &FunctionName) -> String {
-    format_name(name.name(), name.namespace())
+    name.short()
 }
 
 /// Like [`display_name`], for a separate name and namespace.

@@ -43,7 +43,7 @@ fn a_rollback_and_a_restore_bring_back_the_version_that_worked() {
     }
     let unknown = operator.run("rollback shop 1");
     assert!(
-        unknown.code == 1 && unknown.err.contains("has no version 1"),
+        unknown.code == 1 && unknown.err.contains("shop has no version 1"),
         "{unknown:?}"
     );
 

@@ -106,13 +106,13 @@ pub fn choose(function: &Function, wanted: Option<u64>) -> Result<u64, Message> 
         message!(
             "versions.nothing-earlier",
             "{name} has no earlier version that differs and did not fail; choose one from `bramble versions {name}`, or deploy a new one",
-            name = function.spec.name
+            name = function.spec.name.short()
         )
     })
 }
 
 fn find(function: &Function, number: u64) -> Result<Version, Message> {
-    let name = &function.spec.name;
+    let name = function.spec.name.short();
     if number == function.number() {
         return Err(message!(
             "versions.is-latest",
