@@ -56,7 +56,7 @@ pub fn deployment_notes(
     });
     notes.extend(status);
     notes.extend(blocked_note(state, memory, name));
-    notes.extend(function.earlier_files.warning(name));
+    notes.extend(function.files_warning());
     notes.extend(function.spec.ignored_settings().into_iter().take(MAX_IGNORED));
     notes.extend(health_check::advice(state, memory, function));
     notes

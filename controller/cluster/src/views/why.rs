@@ -22,7 +22,7 @@ pub(super) fn diagnosis(
     let failing = memory.failures.failing(name, function);
     let mut why = Vec::from_iter(failing.filter(|_| !trial::is_unloadable(state, memory, function)));
     why.extend(sentences(state, memory, name));
-    why.extend(function.earlier_files.warning(name));
+    why.extend(function.files_warning());
     why.extend(scaling(state, name, function));
     why.extend(health_check::advice(state, memory, function));
     for (id, replica) in state.replicas_of(name) {

@@ -9,14 +9,14 @@ use api::{
     FunctionName, Message, Timestamp,
     functions::source::{DataFile, database_files, is_file_name},
     message,
-    v1::EarlierFilesCause as Cause,
+    v1::{EarlierFilesCause as Cause, TrialResult},
 };
 use serde::{Deserialize, Serialize};
 
 use super::{is_code, origins::Origins};
 use crate::{
     Moment,
-    functions::source::SourceVersion,
+    functions::{Function, source::SourceVersion, versions::history::Version},
     state::{State, command::Actor},
 };
 pub use action::EarlierFilesAction;
@@ -177,17 +177,29 @@ impl EarlierFiles {
         self.in_sets()
             .chain(self.origins.values().filter_map(|origin| origin.file.as_ref()))
     }
+}
 
-    /// Returns a notice about the newest set that the user may not expect.
-    pub(crate) fn warning(&self, name: &FunctionName) -> Option<Message> {
-        let mut sets = self.sets.iter().map(|stored| &stored.set);
-        let unexpected = sets.rfind(|set| {
-            !matches!(
-                set.cause,
-                Cause::Upload | Cause::Code | Cause::Handout | Cause::Reset | Cause::Restore
-            )
+impl Function {
+    /// Returns a notice about the newest set of earlier files that the user may not expect.
+    pub(crate) fn files_warning(&self) -> Option<Message> {
+        // The source code has come back with its files, because the image that was to replace it never started.
+        let is_undone = |stored: &StoredSet| {
+            let never_started = |version: &Version| {
+                version.record.number == stored.id && version.record.result != TrialResult::Passed
+            };
+            let mut paths = stored.set.files.keys();
+            self.source
+                .as_ref()
+                .is_some_and(|source| paths.any(|path| source.file(path).is_some()))
+                && self.earlier_versions().iter().any(never_started)
+        };
+        let mut sets = self.earlier_files.sets.iter();
+        let unexpected = sets.rfind(|stored| match stored.set.cause {
+            Cause::Upload | Cause::Code | Cause::Handout | Cause::Reset | Cause::Restore => false,
+            Cause::Image => !is_undone(stored),
+            Cause::Conflict | Cause::Refused | Cause::Unfinished | Cause::Killed => true,
         });
-        unexpected.map(|set| set.notice(name))
+        unexpected.map(|stored| stored.set.notice(&self.spec.name))
     }
 }
 

@@ -282,6 +282,7 @@ fn image_that_never_started_does_not_cost_the_files_that_runs_wrote() {
             expect: Expect::Any,
         };
         site.commit(image, Extras::default());
+        assert!(site.function().files_warning().is_some());
         // The second deployment shows that the files still count as written.
         for _ in 0..2 {
             let files = site.up(&[(seed, "seed")]).files;
@@ -291,6 +292,7 @@ fn image_that_never_started_does_not_cost_the_files_that_runs_wrote() {
                 ["Ada", "grown"].map(|text| Some(file(text)))
             );
             assert_eq!(site.has("old file"), None);
+            assert_eq!(site.function().files_warning(), None);
         }
     }
 }
