@@ -104,9 +104,18 @@ impl Autoscaler {
     }
 
     /// Records that a call of `function` has written files. Calls take turns only within a replica, so more replicas would
-    /// make them conflict. The function therefore scales only if it has an explicit maximum.
+    /// make them conflict. The function therefore scales only if one of its labels asks for that.
     pub fn note_writer(&mut self, function: &Function, now: Moment) {
-        if function.spec.scale_max().is_none() {
+        let is_set = |key: &str| {
+            function
+                .spec
+                .labels
+                .contains_key(&format!("com.openfaas.scale.{key}"))
+        };
+        if !["max", "type", "target", "target-proportion"]
+            .into_iter()
+            .any(is_set)
+        {
             self.writers
                 .insert(function.spec.name.clone(), (function.number(), now));
         }

@@ -98,8 +98,15 @@ fn scaling_is_classified_as_up_down_sleep_or_wake() {
 }
 
 #[test]
-fn function_whose_calls_write_files_scales_only_with_a_maximum() {
-    for (function, expected) in [("env", 1), (r#"env,"labels":{"com.openfaas.scale.max":"9"}"#, 4)] {
+fn function_whose_calls_write_files_scales_only_if_a_label_asks_for_it() {
+    for (function, expected) in [
+        ("env", 1),
+        (r#"env,"labels":{"com.openfaas.scale.max":"9"}"#, 4),
+        (
+            r#"env,"labels":{"com.openfaas.scale.type":"capacity","com.openfaas.scale.target":"3"}"#,
+            4,
+        ),
+    ] {
         let mut env = Fixture::deployed(function);
         assert_eq!(env.apply_load(10, 2.0, 2).replicas(), 4);
         let writer = env.world.state.function(&name("env")).unwrap();
