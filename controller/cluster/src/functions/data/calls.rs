@@ -15,7 +15,7 @@ use api::{
 };
 
 use super::{
-    ENTRY_BYTES, admit_within, is_code,
+    admit_within, is_code,
     plan::{FilePlan, Planner},
     runs::{changed_files, changed_meanwhile},
 };
@@ -24,8 +24,12 @@ use crate::{Action, FunctionAction, debts::Debts, time::Moment};
 /// How much of a namespace's share of data files, and of their pool, calls may fill.
 const SHARE_PERCENT: u64 = 75;
 
-/// What a save costs a card apart from its files: the entry in the log, and the file system's own records.
-const SAVE_BYTES: u64 = 48 << 10;
+/// What a save costs a card apart from its files: its entry in the log, the zeros before it, and its part of a snapshot.
+const SAVE_BYTES: u64 = 16 << 10;
+
+/// What a file costs beyond its size. It is synced and then renamed durably, which takes two commits of the file system's
+/// journal.
+const FILE_BYTES: u64 = 48 << 10;
 
 /// The sustained rates, in bytes per second. The total is about 1 GiB a day, which a card bears for years.
 const FUNCTION_RATE: u64 = 4 << 10;
@@ -112,7 +116,7 @@ impl Planner<'_> {
             let old = current.data.get(path).map(|old| &old.file);
             if let Some(file) = file.as_ref().filter(|file| Some(*file) != old) {
                 stored.insert(path.clone());
-                cost_bytes += ENTRY_BYTES + file.bytes;
+                cost_bytes += FILE_BYTES + file.bytes;
             }
         }
         // A caller has no rights of their own. What a pupil's program writes is their work, which a handout must keep.

@@ -10,7 +10,7 @@ use crate::{
     testing::{World, bramble, moment, name, spec},
 };
 
-const SMALL_SAVE: u64 = SAVE_BYTES + ENTRY_BYTES + 100;
+const SMALL_SAVE: u64 = SAVE_BYTES + FILE_BYTES + 100;
 
 /// A pupil's guest book.
 struct Book(World);
@@ -98,6 +98,12 @@ fn calls_leave_no_trace_in_the_history_or_the_activity() {
     assert_eq!(function.sources().count(), 2);
     assert!(function.earlier_files.sets.is_empty());
     assert_eq!(book.0.state.activity().count(), events);
+}
+
+#[test]
+fn each_file_is_charged_for_its_own_syncs() {
+    let plan = Book::new().write(&[("a", Some("1")), ("b", Some("2")), ("c", Some("3"))]);
+    assert_eq!(plan.unwrap().cost_bytes >> 10, 160);
 }
 
 #[test]
