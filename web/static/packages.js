@@ -5,19 +5,11 @@ import { Refusal, get } from "./api.js";
 import { t } from "./texts.js";
 
 /** @typedef {Record<string, string>} Files */
-/** @typedef {{ node: string, phase: string, version: number, source?: number, reason: string, reason_i18n?: { id: string } }} Placement */
+/** @typedef {{ phase: string, version: number, source?: number }} Placement */
 
 const FILE = "requirements.txt";
 const POLL_MS = 500;
 const MAX_POLLS = 1200;
-/** The ids of the reasons that a Pi reports when it cannot provide packages or data files. */
-const FAILURES = [
-  "files.no-room", "files.unavailable", "replicas.install-failed", "replicas.no-room-for-packages", "replicas.packages-not-locked",
-  "replicas.source-unwritable", "replicas.wheel-damaged", "replicas.wheel-unavailable",
-];
-
-/** @param {Placement} placement */
-const hasFailed = ({ reason_i18n: reason }) => FAILURES.includes(reason?.id ?? "");
 
 /** @param {Files} files */
 const hasPackages = (files) => "handler.py" in files && Boolean(files[FILE]?.trim());
@@ -34,16 +26,17 @@ export function announcePackages(before, after) {
 }
 
 /**
- * Returns the replicas that have the latest settings, but not yet this `version` of the code. None is waited for once
- * its trial has failed: they then keep serving the previous code, and Run shows the error.
+ * Returns the replicas that have the latest settings, but not yet this `version` of the code, and any obstacle. None is
+ * waited for once its trial has failed: they then keep serving the previous code, and Run shows the error.
  * @param {{ name: string, namespace: string }} fn
  * @param {number} version
  */
 async function replicasBehind({ name, namespace }, version) {
-  /** @type {{ version: number, placements: Placement[], trial?: { result: string } }} */
+  /** @type {{ version: number, placements: Placement[], trial?: { result: string, cause?: { text: string } } }} */
   const latest = await get(`/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`);
   const behind = latest.placements.filter((placement) => placement.version === latest.version && (placement.source ?? 0) < version);
-  return latest.trial?.result === "failed" ? behind.filter(hasFailed) : behind;
+  const { result, cause } = latest.trial ?? {};
+  return { behind: result === "failed" ? [] : behind, obstacle: result === "pending" ? undefined : cause?.text };
 }
 
 /**
@@ -52,7 +45,7 @@ async function replicasBehind({ name, namespace }, version) {
  * @param {{ version: number, files: Files }} code
  */
 export async function awaitsPackages(fn, { version, files }) {
-  return hasPackages(files) && (await replicasBehind(fn, version).catch(() => [])).length > 0;
+  return hasPackages(files) && await replicasBehind(fn, version).then(({ behind }) => behind.length > 0, () => false);
 }
 
 /**
@@ -65,9 +58,8 @@ export async function packagesInstalled(fn, version) {
   for (let polls = 0; polls < MAX_POLLS; polls += 1) {
     say($("state"), t("packages.installing"));
     await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
-    const behind = await replicasBehind(fn, version);
-    const failed = behind.find(hasFailed);
-    if (failed) throw new Refusal(0, t("packages.failed", { node: failed.node, reason: failed.reason }));
+    const { behind, obstacle } = await replicasBehind(fn, version);
+    if (behind.length > 0 && obstacle) throw new Refusal(0, t("packages.failed", { reason: obstacle.replace(/\.$/, "") }));
     if (!behind.some(({ phase }) => ["starting", "ready"].includes(phase))) return;
   }
   throw new Refusal(0, t("packages.still_installing"));

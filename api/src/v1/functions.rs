@@ -99,7 +99,8 @@ pub struct Trial {
     pub serving: u64,
     /// The result so far.
     pub result: TrialResult,
-    /// Why the latest version cannot start, with the file and line if they are known.
+    /// Why the latest version cannot start, with the file and line if they are known. Once it has passed, this names any
+    /// Pi that still cannot run it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Reason>,
     /// The cause, what changed and which version serves. Omitted unless the previous version serves instead, or the code
@@ -115,7 +116,7 @@ pub enum TrialResult {
     /// No replica has tried the version yet, or one is still starting.
     #[default]
     Pending,
-    /// No Pi can take the version.
+    /// No Pi can take the version, or one cannot provide its code, packages or data files.
     Blocked,
     /// The version has started.
     Passed,

@@ -35,34 +35,6 @@ const STUCK_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to retry an unresponsive bramble, which may be electing a leader.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The message ids that a node reports when it cannot provide a function's code, packages or data files.
-const PACKAGE_FAILURES: [&str; 8] = [
-    "files.no-room",
-    "files.unavailable",
-    "replicas.install-failed",
-    "replicas.no-room-for-packages",
-    "replicas.packages-not-locked",
-    "replicas.source-unwritable",
-    "replicas.wheel-damaged",
-    "replicas.wheel-unavailable",
-];
-
-/// Describes a replica that still serves the previous code because its node cannot install the packages.
-fn package_failure(function: &v1::Function) -> Option<String> {
-    let mut ready = function
-        .placements
-        .iter()
-        .filter(|placement| placement.phase == Phase::Ready);
-    let failed = ready.find(|placement| {
-        let id = placement.reason.id();
-        id.is_some_and(|id| PACKAGE_FAILURES.contains(&&*id.id))
-    })?;
-    Some(format!(
-        "{} still runs the previous code: {}.",
-        failed.node, failed.reason
-    ))
-}
-
 /// Whether and how long a command waits for its update of a function.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WaitFlags {
@@ -147,7 +119,10 @@ fn progress(function: &v1::Function) -> Progress {
         Progress::Ready { ready }
     } else if new.iter().any(|placement| placement.phase == Phase::Failing)
         || !function.refusals.is_empty()
-        || package_failure(function).is_some()
+        || function
+            .trial
+            .as_ref()
+            .is_some_and(|trial| trial.result != TrialResult::Failed && trial.cause.is_some())
     {
         Progress::Stuck
     } else {
@@ -162,7 +137,6 @@ fn progress_towards(goal: Goal, function: &v1::Function) -> Progress {
     match trial.map(|trial| trial.result) {
         Some(TrialResult::Failed) => Progress::Failed,
         Some(TrialResult::Blocked) => Progress::Stuck,
-        Some(TrialResult::Pending) if package_failure(function).is_some() => Progress::Stuck,
         Some(TrialResult::Pending) => Progress::Working {
             ready: 0,
             wanted: usize::try_from(function.status.replicas)
@@ -190,7 +164,6 @@ fn explanation(function: &v1::Function) -> String {
     });
     let mut text = reason
         .map(String::from)
-        .or_else(|| package_failure(function))
         .unwrap_or_else(|| describe::sentences(function).join(" "));
     if trial.is_some_and(|trial| trial.result == TrialResult::Failed && trial.serving == trial.latest) {
         text.push_str(" No earlier version serves instead, so calls fail until you deploy a fix.");
@@ -439,29 +412,12 @@ mod tests {
     }
 
     #[test]
-    fn failed_package_installation_is_reported() {
-        let mut behind = function(1, &[("ready", 9, Some(9))], false);
-        behind.trial = on_trial(TrialResult::Pending, 7).trial;
-        behind.source = Some(SourceInUse {
-            runtime: Runtime::Python,
-            version: 12,
-        });
-        let working = Progress::Working { ready: 0, wanted: 1 };
-        for (id, expected) in [
-            ("installing-packages", working),
-            ("install-failed", Progress::Stuck),
-            ("source-unwritable", Progress::Stuck),
-            ("wheel-damaged", Progress::Stuck),
-        ] {
-            let id = serde_json::json!({"id": format!("replicas.{id}")});
-            behind.placements[0].reason =
-                Message::from_parts("disk full", serde_json::from_value(id).unwrap());
-            assert_eq!(progress_towards(Goal::Ready, &behind), expected);
-        }
-        assert_eq!(
-            explanation(&behind),
-            "pi still runs the previous code: disk full."
-        );
+    fn node_that_cannot_provide_code_which_has_passed_is_reported() {
+        let mut behind = function(2, &[("ready", 9, Some(9))], false);
+        behind.trial = on_trial(TrialResult::Passed, 9).trial;
+        behind.trial.as_mut().unwrap().cause = Some(Message::from("pi cannot run it yet: disk full").into());
+        assert_eq!(progress_towards(Goal::Ready, &behind), Progress::Stuck);
+        assert!(explanation(&behind).ends_with("pi cannot run it yet: disk full."));
     }
 
     #[test]

@@ -30,11 +30,28 @@ pub(super) const OPENINGS: [&str; 3] = [
     "status.version-not-ready",
 ];
 
+/// The ids of the reasons that a node reports when it cannot provide a function's code, packages or data files.
+const DELIVERY_FAILURES: [&str; 8] = [
+    "files.no-room",
+    "files.unavailable",
+    "replicas.install-failed",
+    "replicas.no-room-for-packages",
+    "replicas.packages-not-locked",
+    "replicas.source-unwritable",
+    "replicas.wheel-damaged",
+    "replicas.wheel-unavailable",
+];
+
 /// Returns the trial of the function's latest version.
 pub(super) fn of(state: &State, memory: &LeaderMemory, function: &Function) -> v1::Trial {
     let (result, cause) = judged(state, memory, function)
         .or_else(|| started(state, memory, function))
         .unwrap_or_else(|| waiting(state, memory, function));
+    let (result, cause) = match (result, undelivered(state, memory, function)) {
+        (TrialResult::Pending, Some(reason)) => (TrialResult::Blocked, Some(reason)),
+        (TrialResult::Passed, reason) => (result, reason),
+        _ => (result, cause),
+    };
     let latest = function.number();
     let fallback = function.fallback.as_ref();
     let fallback = fallback.filter(|fallback| fallback.stage != Stage::Serving);
@@ -45,6 +62,25 @@ pub(super) fn of(state: &State, memory: &LeaderMemory, function: &Function) -> v
         cause: cause.map(Into::into),
         note: note(state, memory, function).map(Into::into),
     }
+}
+
+/// Explains why a node cannot give the latest code to one of its replicas.
+fn undelivered(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
+    let code = function.code_number()?;
+    state.replicas_of(&function.spec.name).find_map(|(id, replica)| {
+        let report = memory.report(replica.node, id)?;
+        let is_wanted =
+            replica.version == function.version && !replica.is_draining() && state.is_up(replica.node);
+        let has_failed = DELIVERY_FAILURES.contains(&&*report.reason.id()?.id);
+        (is_wanted && has_failed && report.source < Some(code)).then(|| {
+            message!(
+                "status.code-undelivered",
+                "{node} cannot run it yet: {reason}",
+                node = state.node_name(replica.node),
+                reason = report.reason.clone()
+            )
+        })
+    })
 }
 
 /// A result and its cause.

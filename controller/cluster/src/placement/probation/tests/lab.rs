@@ -38,6 +38,8 @@ pub(super) struct Lab {
     pub(super) extra: &'static str,
     /// The nodes that report no results.
     pub(super) silent: BTreeSet<NodeId>,
+    /// The reason why the nodes cannot provide new code.
+    pub(super) obstacle: Option<Message>,
     /// Every action that was proposed.
     pub(super) log: Vec<Action>,
     second: u64,
@@ -68,6 +70,7 @@ impl Lab {
             name: name("hello"),
             extra: "",
             silent: BTreeSet::new(),
+            obstacle: None,
             log: Vec::new(),
             second: 0,
             running: BTreeMap::new(),
@@ -199,6 +202,11 @@ impl Lab {
     }
 
     fn behave(&mut self, node: NodeId, id: ReplicaId, order: &DesiredReplica, report: &mut ReplicaReport) {
+        if let Some(reason) = &self.obstacle {
+            (report.phase, report.reason) = (Phase::Ready, reason.clone());
+            (report.source, report.tried) = (Some(order.version), None);
+            return;
+        }
         let (saved, serving) = (
             self.code_on(node, order.version),
             self.code_for_calls(node, id, order),

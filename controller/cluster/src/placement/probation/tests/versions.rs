@@ -269,6 +269,33 @@ fn code_that_is_saved_while_the_update_is_blocked_says_so() {
 }
 
 #[test]
+fn code_that_a_node_cannot_provide_is_blocked_until_it_can() {
+    let mut lab = serving();
+    for (id, expected) in [
+        ("installing-packages", TrialResult::Pending),
+        ("install-failed", TrialResult::Blocked),
+    ] {
+        let code = format!("needs {id}");
+        let id = serde_json::json!({"id": format!("replicas.{id}")});
+        lab.obstacle = Some(api::Message::from_parts(
+            "disk full",
+            serde_json::from_value(id).ok(),
+        ));
+        assert_eq!(lab.save(&code).run(2).trial().result, expected);
+    }
+    assert!(
+        lab.trial()
+            .cause
+            .unwrap()
+            .text
+            .ends_with("cannot run it yet: disk full")
+    );
+    lab.obstacle = None;
+    let trial = lab.run(3).trial();
+    assert_eq!((trial.result, trial.cause), (TrialResult::Passed, None));
+}
+
+#[test]
 fn only_owners_see_why_a_version_failed() {
     let mut lab = serving();
     lab.deploy("b", "broken").run(5);
