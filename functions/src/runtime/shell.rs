@@ -227,7 +227,19 @@ fn run_script(frame: &Frame, calls: &Calls, log: &Log, mut output: &Output) -> i
     if let Some(Ok(folder)) = folder {
         // A script that was killed may have been in the middle of a file.
         let is_killed = status.code().is_none();
-        if let Some(changed) = calls.folders.take_back(folder, &script)?.filter(|_| !is_killed) {
+        let unfinished = folder.unfinished_file(&script);
+        let changed = calls.folders.take_back(folder, &script)?.filter(|_| !is_killed);
+        if let Some(name) = unfinished {
+            // The script's own error matters more.
+            if status.success() {
+                return Ok(explain::failure(
+                    500,
+                    None,
+                    "still-writing",
+                    &[("name", &name.to_string_lossy())],
+                ));
+            }
+        } else if let Some(changed) = changed {
             changed.hand_over(&calls.outbox, frame.call);
         }
     } else if let Some(error) = refused_write {

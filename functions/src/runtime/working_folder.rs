@@ -58,6 +58,24 @@ pub(super) fn is_in_use(folder: &Path) -> bool {
         .any(|directory| directory.starts_with(folder))
 }
 
+/// Returns the name of a file that some process has open for writing in the folder with this canonical path.
+pub(super) fn file_being_written(folder: &Path) -> Option<PathBuf> {
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let mut descriptors = processes.flat_map(|process| {
+        fs::read_dir(process.path().join("fd"))
+            .into_iter()
+            .flatten()
+            .flatten()
+    });
+    descriptors.find_map(|descriptor| {
+        let file = fs::read_link(descriptor.path()).ok()?;
+        let name = file.strip_prefix(folder).ok()?;
+        // The link's own permissions show how the file was opened.
+        let is_writable = descriptor.metadata().ok()?.mode() & 0o200 != 0;
+        (is_writable && file.is_file()).then(|| name.to_owned())
+    })
+}
+
 fn parent() -> PathBuf {
     env::temp_dir().join(".bramble/calls")
 }

@@ -15,7 +15,7 @@ const MAX_ARGUMENT_CHARS: usize = 200;
 const MAX_HEADER_BYTES: usize = 2 << 10;
 
 /// The English text of each message, keyed by its id without the `shell.` prefix.
-const TEXTS: [(&str, &str); 9] = [
+const TEXTS: [(&str, &str); 10] = [
     (
         "command-not-found",
         "{command}: command not found. Check the spelling, or run `functions list` to see the available commands.",
@@ -40,6 +40,10 @@ const TEXTS: [(&str, &str); 9] = [
     (
         "read-only",
         "{error}. Write temporary files to /tmp, and keep other data in the key-value store.",
+    ),
+    (
+        "still-writing",
+        "The call's files were not kept, because a background command is still writing {name}. End the script with `wait`, or use /tmp or the key-value store.",
     ),
     ("cannot-run", "handler.sh cannot run: {error}."),
     (

@@ -11,7 +11,7 @@ use std::{fs, io, thread};
 use parking_lot::Mutex;
 
 use super::small_thread;
-use crate::runtime::working_folder::{WorkingFolder, is_in_use};
+use crate::runtime::working_folder::{WorkingFolder, file_being_written, is_in_use};
 
 /// The limit on the total size of spare working folders, which count against the replica's memory.
 const SPARE_BYTES: u64 = 4 << 20;
@@ -47,7 +47,7 @@ impl Folders {
     /// Returns a working folder that a call may have changed, and keeps any other for reuse. If `script` left background
     /// commands running there, the result is a copy, and the folder is deleted once they have exited.
     pub(super) fn take_back(&self, mut folder: Folder, script: &str) -> io::Result<Option<WorkingFolder>> {
-        if script.replace("&&", "").replace(">&", "").contains('&') && is_in_use(folder.path()) {
+        if has_background_command(script) && is_in_use(folder.path()) {
             let listing = list(folder.path())?;
             let changed = (listing != folder.original).then(|| WorkingFolder::copy_of(folder.path()));
             folder.original = listing;
@@ -78,9 +78,18 @@ impl Folder {
         self.copy.path()
     }
 
+    /// Returns the name of a file that a background command of `script` is still writing.
+    pub(super) fn unfinished_file(&self, script: &str) -> Option<PathBuf> {
+        has_background_command(script).then(|| file_being_written(self.path()))?
+    }
+
     fn is_unchanged(&self) -> bool {
         list(self.path()).is_ok_and(|listing| listing == self.original)
     }
+}
+
+fn has_background_command(script: &str) -> bool {
+    script.replace("&&", "").replace(">&", "").contains('&')
 }
 
 fn list(folder: &Path) -> io::Result<Listing> {

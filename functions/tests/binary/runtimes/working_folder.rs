@@ -106,6 +106,17 @@ echo later > key
 }
 
 #[test]
+fn call_fails_if_a_background_command_is_still_writing_a_file() {
+    let script = r#"(until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; echo done) >report.txt 2>&1 &"#;
+    let function = start("shell", script);
+    let response = function.running.get("");
+    function.store_value("go", "1");
+    assert_eq!(response.status, 500);
+    assert!(response.text().contains("still writing report.txt"));
+    assert!(!function.folder.path().join("2").exists());
+}
+
+#[test]
 fn background_command_that_writes_too_late_is_logged() {
     let script = r#"(until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; echo > late) >/dev/null 2>&1 &"#;
     let function = start("shell", script);
