@@ -31,7 +31,11 @@ fn sign_at_once(visitor: &Client, book: &str, prefix: &str, callers: usize) -> V
     let sign = |number: usize| {
         let name = format!("{prefix}{number}");
         let response = visitor.send("POST", &format!("/function/{book}"), name.clone());
-        assert!([200, 500].contains(&response.status), "{}", response.text());
+        assert!(
+            [200, 500].contains(&response.status.as_u16()),
+            "{}",
+            response.text()
+        );
         (response.status == 200).then_some(name)
     };
     thread::scope(|scope| {

@@ -46,7 +46,7 @@ fn delete_written_files(editor: &Editor) {
             &format!("{WORK}/files/{}", name.replace('/', "%2F")),
             "",
         );
-        assert!(response.status < 300, "{}", response.text());
+        assert!(response.status.is_success(), "{}", response.text());
     }
 }
 
