@@ -27,7 +27,7 @@ export function trialNotice(element, fn, isPupil) {
 
   /** @param {Trial} [trial] */
   function show(trial) {
-    // Pupils see the cause at its line, and when they select Run.
+    // Pupils see the marked line, and get the cause when they select Run.
     const text = isPupil
       ? trial?.note && trial.serving !== trial.latest && t("pupil_editor.falls_back")
       : trial?.note?.text;

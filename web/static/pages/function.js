@@ -92,7 +92,7 @@ const showPlacements = list($("placements"), ({ replica }) => replica, ({ replic
       say(loaded, now.residence && (["busy", "idle", "frozen"].includes(now.residence) ? t("memory.loaded") : t("memory.not_loaded")));
       say(restarts, now.restarts ? t("function.restarts", { count: now.restarts }) : "");
       say(address, now.address);
-      say(reason, now.reason ?? "");
+      sayWithCode(reason, now.reason ?? "");
     },
   };
 });
@@ -105,8 +105,7 @@ function showStanding(fn) {
   set(say($("status"), text), "class", `status ${kind}`);
   const isNoted = fn.sentence === trial.note;
   const sentence = isNoted ? trial.instead : fn.sentence;
-  // Calls to code that cannot be loaded fail with the cause that the note gives.
-  const error = fn.status === "failing" && !isNoted && !trial.note?.includes(fn.error) ? fn.error : undefined;
+  const error = fn.status === "failing" && !isNoted ? fn.error : undefined;
   set(say($("sentence"), sentence), "title", sentence).hidden = Boolean(error);
   if (error && $("last-error").title !== error) $("last-error-text").replaceChildren(...withCode(error));
   set($("last-error"), "title", error).hidden = !error;

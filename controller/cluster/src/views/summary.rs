@@ -45,7 +45,7 @@ pub fn function_summaries_where<'a>(
         let phase = phase(state, memory, name, function, own_replicas, count(ready));
         // If no replica can run, report that instead of the failed calls that it causes.
         let has_other_cause = matches!(phase, v1::FunctionPhase::Failing | v1::FunctionPhase::Waiting);
-        let failing = memory.failures.failing(name, function);
+        let failing = trial::failing_calls(state, memory, function);
         let (phase, sentence) = match failing.filter(|_| !has_other_cause) {
             Some(failing) => (v1::FunctionPhase::Failing, failing),
             None if trial::is_unloadable(state, memory, function) => {

@@ -64,6 +64,18 @@ pub(super) fn of(state: &State, memory: &LeaderMemory, function: &Function) -> v
     }
 }
 
+/// Explains why calls fail, unless the [`note`] has their error. Run and Check fail with it even while the previous
+/// version serves all other calls.
+pub(super) fn failing_calls(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
+    let name = &function.spec.name;
+    let failing = memory.failures.failing(name, function)?;
+    let error = &memory.failures.last_error(name, function)?.message;
+    let cause = judged(state, memory, function).and_then(|(_, cause)| cause);
+    cause
+        .is_none_or(|cause| cause.as_str() != error.as_str())
+        .then_some(failing)
+}
+
 /// Explains why a node cannot give the latest code to one of its replicas.
 fn undelivered(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
     let code = function.code_number()?;

@@ -19,7 +19,7 @@ pub(super) fn diagnosis(
     function: &Function,
 ) -> Vec<Message> {
     // If the code cannot be loaded, the sentences already give the reason why calls fail.
-    let failing = memory.failures.failing(name, function);
+    let failing = trial::failing_calls(state, memory, function);
     let mut why = Vec::from_iter(failing.filter(|_| !trial::is_unloadable(state, memory, function)));
     why.extend(sentences(state, memory, name));
     why.extend(function.files_warning());

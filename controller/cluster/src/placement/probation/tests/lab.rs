@@ -9,7 +9,7 @@ use std::{
 use api::{
     FunctionName, Message, NodeId, ReplicaId,
     functions::source::{DataFile, Runtime, Source, SourceResponse, TriedCode},
-    leader::sync::{DesiredReplica, Phase, ReplicaReport},
+    leader::sync::{CallError, DesiredReplica, Phase, ReplicaReport},
     v1,
 };
 
@@ -24,7 +24,7 @@ use crate::{
     },
     leader::sync::{desired, receive},
     state::command::Expect,
-    testing::{World, moment, name, pi, report, spec},
+    testing::{World, counters, moment, name, pi, report, spec},
     views,
 };
 
@@ -175,6 +175,23 @@ impl Lab {
             self.propose(actions);
         }
         self
+    }
+
+    /// Reports that each of the `calls` so far has failed, the last one with `error`.
+    pub(super) fn fail_calls(&mut self, calls: u64, error: &'static str) -> &mut Self {
+        let mut failed = counters("hello", 0, 0);
+        failed.finished.insert(500, calls);
+        failed.error = Some(CallError {
+            at: self.state().activity().last().unwrap().time,
+            text: error.into(),
+            response: None,
+            in_a_row: calls,
+        });
+        let mut request = report(self.state(), 1);
+        request.counters = vec![failed];
+        let (state, now) = (&self.world.state, moment(self.second * 1000));
+        self.memory.failures.record(state, pi(1), &request, now);
+        self.run(5)
     }
 
     fn propose(&mut self, actions: Vec<Action>) {

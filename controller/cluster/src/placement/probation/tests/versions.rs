@@ -89,6 +89,18 @@ fn broken_code_never_replaces_code_that_works() {
 }
 
 #[test]
+fn running_the_broken_version_does_not_say_that_calls_fail() {
+    let mut lab = serving();
+    lab.save("broken").run(5).fail_calls(1, ERROR);
+    let summary = lab.summary();
+    assert_eq!(summary.status, FunctionPhase::Ready);
+    assert_eq!(summary.sentence.as_str(), lab.note());
+
+    lab.fail_calls(5, "handler.py, line 1: KeyError");
+    assert_eq!(lab.summary().status, FunctionPhase::Failing);
+}
+
+#[test]
 fn code_update_waits_for_every_replica_except_on_the_previous_release() {
     for (is_current, stage) in [(true, Some(Stage::Starting)), (false, None)] {
         let mut lab = serving_on(bramble().pi(1).node_with(2, 924, |facts| {
