@@ -63,6 +63,11 @@ impl Trial {
     }
 
     fn set_code(&mut self, code: &Code) {
+        let fallback = |code: &Code| code.pointer.as_ref()?.fallback_version();
+        if fallback(&self.code).is_some() && fallback(code).is_none() {
+            // The broken code has moved on to newer settings, and its error says nothing about the code that stays here.
+            self.result.take_if(|result| result.error.is_some());
+        }
         let before = self.saved();
         self.code.clone_from(code);
         if self.saved() != before {

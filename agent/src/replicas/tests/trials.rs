@@ -90,6 +90,19 @@ fn saved_code_is_tried_once_and_serves_only_if_it_loads() {
 }
 
 #[test]
+fn error_is_forgotten_when_the_fallback_becomes_the_only_code() {
+    // A run's writes give the fallback the number of the broken code.
+    for remaining in ["7", "9"] {
+        let mut world = World::with_code("9\nfallback 7");
+        world.answer(failed());
+        world.write_code("9\nrejected 7");
+        assert_eq!(world.tried(), Some((9, false)));
+        world.write_code(remaining);
+        assert_eq!(world.tried(), None);
+    }
+}
+
+#[test]
 fn result_for_replaced_code_is_ignored() {
     let mut world = World::with_code("9\nfallback 7");
     let question = world.replicas.questions().remove(&R1).unwrap();
