@@ -93,7 +93,7 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
         }
         let mut nodes = summary.nodes.clone();
         nodes.dedup();
-        let (status, tone) = status(summary.status);
+        let (status, tone) = status(summary.status, summary.falls_back);
         table.row([
             format_name(&function.name, &function.namespace).into(),
             Cell::toned(status, tone),
@@ -108,13 +108,14 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
 }
 
 /// Returns the label and colour for a function's status.
-fn status(status: FunctionPhase) -> (&'static str, Tone) {
+fn status(status: FunctionPhase, falls_back: bool) -> (&'static str, Tone) {
     match status {
+        FunctionPhase::Waiting => ("waiting", Tone::Fair),
+        FunctionPhase::Failing => ("failing", Tone::Bad),
+        _ if falls_back => ("previous version", Tone::Fair),
         FunctionPhase::Ready => ("ready", Tone::Good),
         FunctionPhase::PartlyReady => ("partly ready", Tone::Fair),
         FunctionPhase::Starting => ("starting", Tone::Fair),
-        FunctionPhase::Waiting => ("waiting", Tone::Fair),
-        FunctionPhase::Failing => ("failing", Tone::Bad),
         FunctionPhase::ScaledToZero => ("scaled to zero", Tone::Dim),
     }
 }
