@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     functions::{Function, fallback::Stage, source::SourceVersion, versions::DeployedFiles},
+    lists::abridged,
     state::{State, command::Actor},
 };
 
@@ -324,14 +325,12 @@ fn total_bytes(files: &DataFiles) -> u64 {
 }
 
 /// Returns the error for a folder that would fit without the files at the paths `staying`.
-fn no_room_beside<'a>(mut staying: impl Iterator<Item = &'a String>) -> Message {
-    let mut names = Vec::from_iter(staying.by_ref().take(8).map(String::as_str));
-    names.extend(staying.next().map(|_| "…"));
+fn no_room_beside<'a>(staying: impl Iterator<Item = &'a String>) -> Message {
     message!(
         "files.folder-no-room",
         "a function can have up to {files} data files with a total of {size} MiB, including those that runs wrote or that were uploaded ({names}); delete some of them in the editor, or make the folder smaller",
         files = MAX_DATA_FILES,
         size = MAX_DATA_BYTES >> 20,
-        names = names.join(", ")
+        names = abridged(staying.map(String::as_str), 8)
     )
 }
