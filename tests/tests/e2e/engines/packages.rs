@@ -409,6 +409,8 @@ fn uploaded_python_wheels_survive_backup_and_restore() {
     assert_responds(&fresh, 2, "dice");
     assert_eq!(admin.get("/api/v1/packages/index").json()["urls"], json!([]));
     assert_eq!(save(&fresh, "os", "").status, 200);
-    assert_eq!(admin.send("DELETE", &dice, "").status, 204);
+    fresh.wait("the previous version to release the wheel", || {
+        (admin.send("DELETE", &dice, "").status == 204).then_some(())
+    });
     assert_eq!(admin.get(WHEELS).json(), json!([]));
 }
