@@ -93,6 +93,17 @@ pub(crate) fn archive_of(
 
 /// Starts a fake node that serves `archive`, and reports `content` as the image's content hash.
 async fn start_holder(world: &mut World, archive: Vec<u8>, content: &str) -> CancellationToken {
+    start_busy_holder(world, archive, content, None).await
+}
+
+/// Like [`start_holder`]. The archive `meanwhile` is loaded into Docker while the copy is under way.
+async fn start_busy_holder(
+    world: &mut World,
+    archive: Vec<u8>,
+    content: &str,
+    meanwhile: Option<Vec<u8>>,
+) -> CancellationToken {
+    let docker = world.docker.clone();
     let authority = Authority::create().unwrap();
     let (own, other) = (
         Arc::new(Identity::issued_by(&authority).unwrap()),
@@ -109,7 +120,15 @@ async fn start_holder(world: &mut World, archive: Vec<u8>, content: &str) -> Can
             .header("x-bramble-content", &content)
             .header("x-bramble-size", bytes.len())
             .body(Full::new(bytes.clone()));
-        async move { response }
+        let (docker, meanwhile) = (docker.clone(), meanwhile.clone());
+        async move {
+            if let Some(archive) = meanwhile {
+                let loading =
+                    docker.import_image(ImportImageOptions::default(), body_full(archive.into()), None);
+                assert!(loading.all(|message| std::future::ready(message.is_ok())).await);
+            }
+            response
+        }
     });
     let (id, stop) = (other.id(), CancellationToken::new());
     tokio::spawn(transport::serve(listener, other, |_| true, service, stop.clone()));
@@ -293,12 +312,15 @@ fn image_tag_without_a_timestamp_gains_one_when_the_image_is_used() {
 }
 
 #[test]
-fn copied_image_with_the_wrong_content_hash_is_discarded() {
+fn only_the_copied_image_is_discarded_if_its_content_hash_is_wrong() {
     with_docker(async |world| {
         let mark = format!("other-{}", world.config.node.tail());
         let other = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);
         let real = content_of(world, &mark).await;
-        let stop_serving = start_holder(world, other, "sha256:something-else").await;
+        let name = format!("bramble-test/beside-{mark}:1");
+        let beside = archive(Some(&name), &world.engine_facts.platforms[0].to_string(), &name);
+        world.images.push(name.clone());
+        let stop_serving = start_busy_holder(world, other, "sha256:something-else", Some(beside)).await;
         let replica = wanted(world, "sha256:something-else");
         let reason = world.run_expecting_error(start(R1, replica)).await;
         assert!(
@@ -307,6 +329,8 @@ fn copied_image_with_the_wrong_content_hash_is_discarded() {
         );
         assert!(world.list().await.is_empty());
         assert_eq!(copy_of(world, &real).await, None);
+        let held = world.engine.images().await.unwrap();
+        assert!(held.iter().any(|image| image.names.contains(&name)));
         stop_serving.cancel();
     });
 }

@@ -343,7 +343,7 @@ impl ImageStore for DockerImageStore {
 }
 
 /// Parses Docker's load messages into the short names of the named images and the ids of the unnamed ones.
-fn parse_load_output(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
+pub(super) fn parse_load_output(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
     let mut names = BTreeSet::new();
     let mut ids = Vec::new();
     for line in lines.iter().flat_map(|line| line.lines()) {

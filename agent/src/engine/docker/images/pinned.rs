@@ -16,6 +16,7 @@ use super::{
     super::client::{blocked_host, docker_message, is_unreachable, pull_failed},
     Images, PullProgress,
     image_disk::{Fitting, ImageDisk},
+    image_store::parse_load_output,
     inspect, listings,
     marks::mark,
 };
@@ -221,7 +222,7 @@ impl Images {
         };
         let load = |archive| self.image_store.load(docker, archive);
         let copied = copy::copy(holders, load, &report_progress).await;
-        let (_, copied) = copied.map_err(|error| match error {
+        let (output, copied) = copied.map_err(|error| match error {
             copy::CopyError::GaveUp(reason) => EngineError::Refused(message!(
                 "images.copy-failed",
                 "image `{image}` could not be copied from another Pi: {reason}",
@@ -246,10 +247,13 @@ impl Images {
                 self.by_id(docker, &held.id).await
             }
             None => {
-                let new = after
-                    .iter()
-                    .filter(|held| !before.iter().any(|old| old.id == held.id));
-                for held in new {
+                // Other images may have been built, pushed or pulled meanwhile.
+                let (names, ids) = parse_load_output(&output);
+                let was_sent = |held: &&HeldImage| {
+                    ids.contains(&held.id) || held.names.iter().any(|name| names.contains(name))
+                };
+                let is_new = |held: &&HeldImage| before.iter().all(|old| old.id != held.id);
+                for held in after.iter().filter(was_sent).filter(is_new) {
                     // Remove this image, which the other node sent although it was not requested.
                     if mark(docker, &held.id, ImageOrigin::Copied).await.is_ok() {
                         _ = self.image_store.remove_image(&held.id).await;
