@@ -42,7 +42,7 @@ export async function start(namespace, chosen, adapt = (examples) => examples) {
   language.append(...[...new Set(examples.map(({ source }) => source.runtime))].map((value) => h("option", { value }, LANGUAGES[value])));
   language.addEventListener("change", () => { list(); choose(); });
   example.addEventListener("change", choose);
-  name.addEventListener("input", () => { name.dataset.typed = ""; });
+  for (const event of ["input", "change"]) name.addEventListener(event, () => { name.dataset.typed = ""; });
   // What people write becomes a name that the bramble takes.
   name.addEventListener("change", () => { name.value = name.value.trim().toLowerCase().replace(/[^a-z0-9-]+/g, "-"); });
   on("functions", (functions) => {
