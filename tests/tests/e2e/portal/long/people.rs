@@ -103,7 +103,6 @@ fn users_added_by_an_admin_see_only_permitted_actions() {
     visit.open("/ui/functions");
     assert!(is_visible(r#"a.primary[href="/ui/new"]"#), "in her own namespace");
     visit.open("/ui/functions/openfaas-fn/env");
-    browser.wait("its replica", "!!document.querySelector('#where .dot.ready')");
-    assert!(!is_visible("#scale"), "in another namespace");
-    visit.assert_no_errors("a deployer of one namespace", &[]);
+    browser.wait_for_text("main", "This function is private");
+    visit.assert_no_errors("a deployer of one namespace", &["403"]);
 }

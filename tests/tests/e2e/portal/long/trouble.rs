@@ -88,15 +88,15 @@ fn a_pupil_can_neither_read_the_responses_nor_change_the_calls(visit: &Visit) {
     visit.demo.wait("the response in the details", || {
         admin.get(details).text().contains("database").then_some(())
     });
-    for path in [
-        details,
-        "/api/v1/functions",
-        "/api/v1/calls",
-        "/api/v1/calls/1",
-        "/api/v1/activity",
+    for (path, status) in [
+        (details, 403),
+        ("/api/v1/functions", 200),
+        ("/api/v1/calls", 200),
+        ("/api/v1/calls/1", 404),
+        ("/api/v1/activity", 200),
     ] {
         let response = ben.get(path);
-        assert_eq!(response.status, 200, "{path}");
+        assert_eq!(response.status, status, "{path}");
         assert!(!response.text().contains("database"), "{path}");
     }
     for (path, count) in [
