@@ -128,7 +128,7 @@ fn server_that_takes_20_seconds_to_listen() {
 fn script_behind_the_classic_watchdog() {
     let rest = format!("ENV fprocess=./script.sh\n{WATCHDOG}");
     let build = |base: &str| images::build("script", base, Watchdog::Classic, &rest);
-    live(build, (json!({"fprocess": ""}), "last output"));
+    live(build, (json!({"fprocess": ""}), "Provide a valid process"));
 }
 
 #[test]
@@ -142,5 +142,5 @@ fn sinatra_without_a_watchdog() {
 fn gunicorn_without_a_watchdog() {
     let rest = "CMD [\"python3\", \"-m\", \"gunicorn\", \"--bind=0.0.0.0:8080\", \"app:app\"]";
     let build = |base: &str| images::build("gunicorn", base, Watchdog::None, rest);
-    live(build, misspelt_variable("last output"));
+    live(build, misspelt_variable("KeyError"));
 }
