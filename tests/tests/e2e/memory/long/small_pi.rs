@@ -111,6 +111,7 @@ fn scale_out_without_a_failure(extra: &Value) {
         rack.wait("more replicas than the small Pi could hold", || {
             spread(&rack)[0] >= 8
         });
+        rack.wait("a replica on the small Pi", || spread(&rack)[SMALL] > 0);
         thread::sleep(Duration::from_secs(20));
         let spread = spread(&rack);
         assert!((1..=4).contains(&spread[SMALL]), "{spread:?}");
