@@ -8,6 +8,7 @@ use crate::{
         folders::{report, unlisted},
         versions::{Extras, Origin},
     },
+    leader::replaced_files::keep_replaced,
     state::command::Expect,
     testing::{bramble, name, spec},
 };
@@ -281,7 +282,7 @@ fn image_that_never_started_does_not_cost_the_files_that_runs_wrote() {
             spec: spec(r#"site,"image":"missing""#),
             expect: Expect::Any,
         };
-        site.commit(image, Extras::default());
+        site.commit(keep_replaced(&site.state, image.into()), Extras::default());
         assert!(site.function().files_warning().is_some());
         // The second deployment shows that the files still count as written.
         for _ in 0..2 {
