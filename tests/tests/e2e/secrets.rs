@@ -192,7 +192,7 @@ key = open('/var/openfaas/secrets/token').read()
 def handle(event, context):
     if event.body:
         return {'statusCode': 500, 'body': key}
-    print('x' * 16_376 + key)
+    print('' if 'short' in event.path else 'x' * 16_376 + key)
     raise ValueError(urllib.parse.urlencode({'key': key}))";
     let source = json!({"runtime": "python", "files": {"handler.py": code}});
     demo.deploy(json!({"service": "raises", "source": source, "secrets": ["token"]}));
@@ -227,6 +227,8 @@ def handle(event, context):
     let account = json!({"name": "onlooker", "role": "viewer", "password": "a long password"});
     assert_eq!(owner.post_json("/api/v1/users", &account).status, 201);
     let path = "/system/logs?name=raises";
+    // Whatever follows a line that is split inside a secret is masked too, and that can be the other stream's traceback.
+    assert_eq!(owner.get("/function/raises/short").status, 500);
     demo.wait("the traceback", || {
         owner.get(path).text().contains("ValueError").then_some(())
     });
