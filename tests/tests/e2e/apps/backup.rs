@@ -406,22 +406,18 @@ mod long {
     }
 
     #[test]
-    fn both_usb_backup_formats_include_app_volumes() {
+    fn usb_backup_includes_the_volumes_of_a_later_app() {
         let Some(bramble) = start_with_disk() else { return };
         let settings = json!({"usb": true, "passphrase": PASSPHRASE});
         bramble.change("PUT", "/api/v1/backup/settings", &settings);
         deploy(&bramble, "notes", NOTES, 0);
         bramble.exec("notes", FILL);
         let before = bramble.exec("notes", DESCRIBE);
-        let native = back_up_to_stick(&bramble, "sdb");
+        let file = back_up_to_stick(&bramble, "sdb");
         by_app::expect_backup_advice(&bramble, &[]);
-        bramble.change("PUT", "/api/v1/backup/settings", &settings);
-        let age = back_up_to_stick(&bramble, "sdc");
-        assert!(native.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
-        for file in [native, age] {
-            remove_app(&bramble);
-            restore_app(&bramble, file);
-            assert_eq!(bramble.exec("notes", DESCRIBE), before);
-        }
+        assert!(file.starts_with(b"age-encryption.org/v1"));
+        remove_app(&bramble);
+        restore_app(&bramble, file);
+        assert_eq!(bramble.exec("notes", DESCRIBE), before);
     }
 }
