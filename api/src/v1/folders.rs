@@ -130,7 +130,7 @@ pub struct ListedFunctions {
 /// Response to POST `/api/v1/folders/check`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckedFolders {
-    /// What each folder would change, in the order of the request.
+    /// The planned changes for each folder, in the order of the request.
     pub reports: Vec<FolderReport>,
     /// The functions that the stack file deployed, and no longer lists.
     pub unlisted: Vec<FunctionName>,

@@ -115,7 +115,7 @@ pub enum ScheduledResult {
     Missed,
 }
 
-/// What queued a call.
+/// The origin of a queued call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CallOrigin {
@@ -140,7 +140,7 @@ pub struct QueuedCall {
     pub function: String,
     /// The time when the call was accepted.
     pub queued_at: String,
-    /// What queued the call, if that was recorded.
+    /// The call's origin, if it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<CallOrigin>,
     /// The call's state.

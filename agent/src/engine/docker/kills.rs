@@ -61,7 +61,7 @@ struct Counters {
     kills: u64,
     /// How often the whole machine had to free memory at once, as it does before it kills.
     stalls: u64,
-    /// How often the group that holds the containers ran out. It has a limit if it stands in for a Pi.
+    /// The number of times that the containers' parent group reached its limit. Only a simulated Pi has one.
     cap_hits: u64,
     /// With cgroup v2, the processes that were killed in that group.
     inner_kills: u64,

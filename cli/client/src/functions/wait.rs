@@ -69,7 +69,7 @@ impl WaitFlags {
     }
 }
 
-/// What a command waits for.
+/// The condition that a command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Goal {
     /// The latest version has started.

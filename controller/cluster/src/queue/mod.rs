@@ -82,7 +82,7 @@ pub struct QueuedCall {
     pub id: String,
     /// The function.
     pub function: FunctionName,
-    /// What queued the call, if that was recorded.
+    /// The call's origin, if it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<CallOrigin>,
     /// The reason for the failure, if this is a dead letter.

@@ -123,7 +123,7 @@ fn a_broken_save_is_marked_while_the_address_keeps_working(visit: &Visit) {
 
     visit.open("/ui/functions/ada/hello/code");
     browser.wait_for_visible_text("#trial", "the last version that worked");
-    save("print('mended')", "passed");
+    save("print('fixed')", "passed");
     browser.wait("the notice to go", "document.querySelector('#trial').hidden");
 }
 

@@ -54,7 +54,7 @@ struct Stamp {
 
 type Stamps = BTreeMap<PathBuf, Stamp>;
 
-/// What has become of one function's latest contents.
+/// The result of deploying one function's latest contents.
 #[derive(Debug, Default)]
 struct Outcome {
     /// The [`fingerprint`] of the last plan that was deployed, or that failed in a way which repeating it cannot fix.

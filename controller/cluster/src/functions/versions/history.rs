@@ -35,7 +35,7 @@ use crate::{
     },
 };
 
-/// What is known about a function's versions.
+/// The record of a function's versions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct History {

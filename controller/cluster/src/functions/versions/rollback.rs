@@ -54,7 +54,7 @@ pub struct Rollback {
     pub action: Action,
     /// The rest of the version.
     pub extras: Extras,
-    /// What does not come back as it was.
+    /// Notes on the parts that are not restored exactly.
     pub notes: Vec<Message>,
 }
 

@@ -386,7 +386,7 @@ fn a_rollback_asks_for_no_more_network_access_than_the_namespace_now_allows() {
     assert_eq!(shop.function().spec.annotations[EGRESS], "lan");
 }
 
-/// What a version consisted of when it was replaced.
+/// A version's contents at the time that it was replaced.
 struct Snapshot {
     source: SourceVersion,
     spec: Arc<FunctionSpec>,
